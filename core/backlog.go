@@ -8,16 +8,19 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // the next snapshot as soon as it has installed this one, and under steady load it never catches up. So the leader asks storage
 // to keep compacted entries for as long as a peer needs them (Ready.Keep).
 //
-//	stored.base            needed            stored.compacted
+//	stored.base          neededAfter         stored.compacted
 //	     ├── may be trimmed ──┼── kept for peers ──┼── not compacted: storage keeps it anyway ──
 //	     └───────────────── backlog ───────────────┘
 //
-// needed is the lowest index after which some peer needs entries, and is at most stored.compacted. Ready.Keep is stored.base+1,
-// or zero if the backlog is empty. stored.go shows these positions among all the others.
+// neededAfter is the lowest index after which some peer needs entries, and is at most stored.compacted. Ready.Keep is
+// stored.base+1, or zero if the backlog is empty. stored.go shows these positions among the others.
 //
 // The invariant is that stored.base never passes stored.compacted, and never passes an entry that a peer still needs and can
-// get, unless that peer has been silent for two election timeouts. Safety does not depend on the backlog, because the snapshot
-// covers all of it. If storage gives it up, a fetch fails, and the peer gets the snapshot.
+// get. There are two exceptions: a peer that has been silent for two election timeouts, and a peer that has acknowledged nothing
+// to this leader, which is assumed to need only the entries from Next on.
+//
+// Safety does not depend on the backlog, because the snapshot covers all of it. A peer whose entries are trimmed gets the
+// snapshot. So does one whose entries storage has given up, because the fetch fails.
 //
 // # Example
 //
@@ -31,22 +34,22 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	820                800           0      it needs no compacted entry
 
 // backlogSilenceTimeouts is the number of election timeouts of silence after which a peer loses its backlog. A leader abandons a
-// snapshot transfer after the same time; see tickLeader.
-const backlogSilenceTimeouts = 2
+// snapshot transfer after the same time.
+const backlogSilenceTimeouts = streamSilenceTimeouts
 
 // trimBacklog forgets the compacted entries that no peer needs, and tells storage what remains if that has changed. It runs at
-// the end of every step. Only a leader has peers, so any other replica drops its whole backlog.
+// the end of every step. Only a leader sends entries, so any other replica drops its whole backlog: its lead.peers is empty.
 func (r *Raft) trimBacklog(out *Ready) {
 	s := &r.stored
 	if s.hasBacklog() {
 		compacting := out.Compact != 0
-		needed := r.backlogNeededAfter(compacting)
+		neededAfter := r.backlogNeededAfter(compacting)
 
 		// Each change of Keep is a write to storage, so the base does not follow every acknowledgement. It moves if this step
 		// writes anyway, if the backlog becomes empty, or if it can pass the end of a run.
-		worthWrite := compacting || needed == s.compacted || needed >= s.runs[0].Index
-		if needed > s.base.Index && worthWrite {
-			s.trim(needed)
+		worthWrite := compacting || neededAfter == s.compacted || neededAfter >= s.runs[0].Index
+		if neededAfter > s.base.Index && worthWrite {
+			s.trim(neededAfter)
 		}
 	}
 
@@ -67,7 +70,7 @@ func (s *storedLog) hasBacklog() bool { return len(s.runs) > 0 && s.base.Index <
 // backlogNeededAfter returns the lowest index after which a peer needs entries, but at most stored.compacted. compacting is
 // whether the current step compacts the log.
 func (r *Raft) backlogNeededAfter(compacting bool) Index {
-	needed := r.stored.compacted
+	neededAfter := r.stored.compacted
 	for i := range r.lead.peers {
 		p := &r.lead.peers[i]
 		if compacting && p.QuietTicks >= backlogSilenceTimeouts*r.cfg.ElectionTicks {
@@ -76,10 +79,10 @@ func (r *Raft) backlogNeededAfter(compacting bool) Index {
 			continue
 		}
 		if after, needs := r.backlogOf(p); needs {
-			needed = min(needed, after)
+			neededAfter = min(neededAfter, after)
 		}
 	}
-	return needed
+	return neededAfter
 }
 
 // backlogOf returns the index after which p may need entries. needs is false if no entries can help p.

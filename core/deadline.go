@@ -5,7 +5,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // How long an idle host may sleep.
 //
 // The core has no queue of timers. Each timer is a counter that a tick function advances and compares with a limit. So this file
-// has one function for each tick function, which repeats its comparisons and finds the earliest that can become true.
+// has one function for each tick function that can act. Its comment lists the conditions under which the tick function acts, and
+// its code finds the earliest tick at which one of them can hold.
 //
 // The invariant is that, without another input, the ticks before the deadline cause no message, write, event, answer or change of
 // role. A deadline that is too early only wakes the host for nothing. One that is too late delays a heartbeat or an election.
@@ -13,18 +14,14 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // For example, an idle leader has a heartbeat interval of 5 ticks and an election timeout of 30. Its last heartbeat was 2 ticks
 // ago, and one peer has been silent for 29. The heartbeat is due in 3 ticks and CheckQuorum in 1, so the deadline is 1.
 //
-//	tick function      file            mirrored by
-//	handleTick         raft.go         jitterDeadline
-//	tickTransfer       transfer.go     transferDeadline
-//	tickDisk           disk.go         diskDeadline
-//	tickFollower       follower.go     followerDeadline
-//	  tickForwarded    read.go         forwardedDeadline
-//	tickCandidate      candidate.go    candidateDeadline
-//	tickLeader         leader.go       leaderDeadline and peersDeadline
+// The tick functions that are not named below only count. Either a listed condition reads their counters, or only another input
+// does. For example, the age of a snapshot chunk needs no deadline, because only a response makes the leader repeat a chunk.
 //
-// The other tick functions only count. Three feed comparisons that are mirrored here: tickElection, tickNoCommit and
-// tickPreferredWait. Three cause no action until some other input or timer reads their counters: tickApplyRounds, tickCatchUp and
-// tickPreference. The age of a snapshot chunk is like those, because only a response makes the leader repeat a chunk.
+// Three limits recur:
+//
+//	r.electionTimeout   The randomized election timeout. Config.ElectionTicks is its minimum.
+//	r.patience          Extra ticks that the host grants to failure detectors (InputPatience). It is usually zero.
+//	r.failureTicks()    ElectionTicks + patience.
 //
 // # Adding a timer
 //
@@ -48,7 +45,7 @@ func (r *Raft) NextDeadline() uint32 {
 		return 1
 	}
 
-	d := deadline{next: foreverTicks}
+	d := deadline{ticks: foreverTicks}
 	r.jitterDeadline(&d)
 	r.transferDeadline(&d)
 	r.diskDeadline(&d)
@@ -62,30 +59,39 @@ func (r *Raft) NextDeadline() uint32 {
 		r.leaderDeadline(&d)
 		r.peersDeadline(&d)
 	}
-	return d.next
+	return d.ticks
 }
 
 // deadline is the number of ticks until the earliest of several timers.
-type deadline struct{ next uint32 }
+type deadline struct{ ticks uint32 }
 
 // at adds a timer that has run for elapsed ticks and fires at due. It ignores a timer that is past due: that has either fired, or
 // waits for a further condition, and would otherwise wake the host with every tick. If an input can make that condition true,
 // the caller must test it, and call nextTick.
 func (d *deadline) at(elapsed, due uint32) {
 	if elapsed < due {
-		d.next = min(d.next, due-elapsed)
+		d.ticks = min(d.ticks, due-elapsed)
 	}
 }
 
+// after adds a timer that fires when the given number of ticks have passed. Like at, it ignores one with no time left.
+func (d *deadline) after(ticks uint32) { d.at(0, ticks) }
+
 // nextTick adds an action whose conditions already hold, so that the next tick takes it.
-func (d *deadline) nextTick() { d.next = 1 }
+func (d *deadline) nextTick() { d.ticks = 1 }
 
 // hasStartupWork reports whether the next step, whatever its input, will restore the state machine, write a new term or deliver
 // committed entries. Every step ends by doing all three (finish), so only New leaves such work.
 func (r *Raft) hasStartupWork() bool {
 	l := &r.log
-	applies := l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex && !r.awaitsReplay()
-	return r.restorePending || r.term != r.writtenTerm || applies
+
+	// The state machine gets one batch of entries at a time. applyingIndex is the last entry that it has been given.
+	machineIdle := l.applyingIndex == l.appliedIndex
+	undelivered := l.commitIndex > l.applyingIndex
+	fetching := r.awaitsReplay() // the next entry is being read from storage, and only InputFetched can deliver it
+	delivers := machineIdle && undelivered && !fetching
+
+	return r.restorePending || r.term != r.writtenTerm || delivers
 }
 
 // jitterDeadline mirrors handleTick, which reports a host that has supplied no random number for an election timeout.
@@ -95,7 +101,8 @@ func (r *Raft) jitterDeadline(d *deadline) {
 	}
 }
 
-// transferDeadline mirrors tickTransfer, which runs in every role while a leadership transfer is in progress.
+// transferDeadline mirrors tickTransfer, which runs in every role while a leadership transfer is in progress. It aborts the
+// transfer after failureTicks. Once it has sent the target a TimeoutNow, it repeats that after each heartbeat interval.
 func (r *Raft) transferDeadline(d *deadline) {
 	t := &r.transfer
 	if !t.active() {
@@ -128,7 +135,7 @@ func (r *Raft) diskDeadline(d *deadline) {
 	// Without a further message, another voter's disk counts as better only for peerAheadTicks.
 	untilStalledAlone := r.stallTicks() - r.disk.aloneTicks()
 	if untilStalledAlone <= r.peerAheadTicks() {
-		d.at(0, untilStalledAlone)
+		d.after(untilStalledAlone)
 	}
 
 	// The estimate of the disk's latency halves at the end of each period, and stallTicks falls with it.
@@ -139,12 +146,16 @@ func (r *Raft) diskDeadline(d *deadline) {
 	}
 }
 
-// followerDeadline mirrors tickFollower.
+// followerDeadline mirrors tickFollower, which acts in two cases:
+//
+//	condition                                                          action
+//	electionDue: electionElapsed >= electionTimeout + patience         Campaign if it may. Otherwise forget the leader, or
+//	                                                                   report once why it cannot campaign.
+//	canElectItself: it is the only voter, and its last contact with    Campaign if it may.
+//	a leader, if any, was ElectionTicks ago (contactTicks)
 func (r *Raft) followerDeadline(d *deadline) {
-	// The election timeout: campaign, or else forget the leader or report why no campaign is possible.
 	d.at(r.electionElapsed, r.electionTimeout+r.patience)
 
-	// A sole voter campaigns as soon as its contact with the previous leader has expired (canElectItself).
 	if r.voters().Alone(r.cfg.ID) {
 		d.at(r.contactTicks, r.cfg.ElectionTicks)
 	}
@@ -155,45 +166,62 @@ func (r *Raft) followerDeadline(d *deadline) {
 	}
 }
 
-// forwardedDeadline mirrors tickForwarded, which runs while a follower waits for its leader to confirm reads.
+// forwardedDeadline mirrors tickForwarded, which runs while a follower waits for its leader to confirm reads. It refuses
+// them when the oldest has waited for forwardedTimeouts election timeouts, and repeats its request after each heartbeat interval.
 func (r *Raft) forwardedDeadline(d *deadline) {
 	f := &r.follower.reads
 	if f.counter == 0 {
 		return // no ReadIndex request is in flight
 	}
 
-	d.at(f.oldestTicks(), 2*r.cfg.ElectionTicks) // refuse the reads
-	d.at(f.elapsedTicks, r.cfg.HeartbeatTicks)   // repeat the request
+	d.at(f.oldestTicks(), forwardedTimeouts*r.cfg.ElectionTicks) // refuse the reads
+	d.at(f.elapsedTicks, r.cfg.HeartbeatTicks)                   // repeat the request
 }
 
-// candidateDeadline mirrors tickCandidate, for a pre-candidate or a candidate.
+// candidateDeadline mirrors tickCandidate, for a pre-candidate or a candidate. The first row that applies decides:
+//
+//	condition                                   action
+//	the term is not durable yet                 None. The timers start when it is.
+//	delayTicks > 0, and it may campaign         Count delayTicks down, and become a candidate at zero.
+//	electionDue, and not awaitsVotes            Start over, or become a follower if it may not campaign.
+//	elapsedTicks reaches a heartbeat interval   Repeat the vote requests.
+//
+// delayTicks is a random wait after a pre-vote that took long to win, which keeps several such winners from splitting the vote.
+// awaitsVotes lets a candidate outlast its election timeout while it expects to win, because the votes may only be waiting for
+// the voters' disks. It ends with a rejection that makes winning doubtful, or when electionElapsed reaches stallTicksMax.
 func (r *Raft) candidateDeadline(d *deadline) {
 	c := &r.candidate
 	if c.delayTicks > 0 && r.mayCampaign() {
-		// It has won the pre-vote late, and does nothing until it becomes a candidate after a random delay.
-		d.at(0, c.delayTicks)
+		d.after(c.delayTicks)
 		return
 	}
 
-	// The election timeout has passed, and a rejection has since ended the wait for votes. The timeout does not
-	// run before the term is durable.
+	// The election timeout has passed while awaitsVotes held, and a rejection has since ended that.
 	if r.durableTerm == r.term && r.electionDue() && !r.awaitsVotes() {
 		d.nextTick()
 	}
 
 	d.at(c.elapsedTicks, r.cfg.HeartbeatTicks)            // repeat the vote requests
-	d.at(r.electionElapsed, r.electionTimeout+r.patience) // start over, unless it awaits promised votes
+	d.at(r.electionElapsed, r.electionTimeout+r.patience) // start over, unless awaitsVotes holds
 	if r.role == RoleCandidate {
-		d.at(r.electionElapsed, r.stallTicksMax()) // stop awaiting them (awaitsVotes)
+		d.at(r.electionElapsed, r.stallTicksMax()) // awaitsVotes ends
 	}
 }
 
-// leaderDeadline mirrors tickLeader, apart from what depends on the silence of peers.
+// leaderDeadline mirrors tickLeader, apart from what depends on the silence of peers:
+//
+//	counter            limit                further condition                                action
+//	heartbeatElapsed   HeartbeatTicks       none                                             send heartbeats
+//	noCommitTicks      noCommitTicksMax     only the others can commit (shouldYield)         step down
+//	preferredTicks     preferredWaitTicks   a voter of higher priority is ready to lead,     transfer leadership to it
+//	                                        and no transfer is in progress
+//	untestedTicks      untestedTicksMax     none                                             append a no-op
+//
+// A response can make a further condition true after the limit has passed, so the next tick may have to act.
 func (r *Raft) leaderDeadline(d *deadline) {
 	d.at(r.lead.heartbeatElapsed, r.cfg.HeartbeatTicks) // sendHeartbeats
 
-	// shouldYield: a leader that has long committed nothing steps down if only the others can commit. A response can show that
-	// after the time has passed.
+	// noCommitTicks is the time without a commit, and runs only while an entry is uncommitted.
 	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
 		d.at(r.lead.noCommitTicks, r.noCommitTicksMax())
 	}
@@ -201,14 +229,16 @@ func (r *Raft) leaderDeadline(d *deadline) {
 		d.nextTick()
 	}
 
-	// maybeTransferToPreferred: after a wait, leadership moves to a voter of higher priority. That voter may become ready later.
+	// preferredVoter is zero until the limit has passed and such a voter is ready.
 	d.at(r.lead.preferredTicks, r.preferredWaitTicks())
 	if !r.transfer.active() && r.preferredVoter() != 0 {
 		d.nextTick()
 	}
 
-	// testPeerDisks: a leader that waits for its disk appends a no-op, to see whether the idle voters can still write.
-	if ticks, ok := r.untestedTicks(); ok {
+	// untestedTicks runs while the leader waits for its own disk and a voter has nothing left to write. The no-op shows whether
+	// that voter can still write (testPeerDisks).
+	ticks, running := r.untestedTicks()
+	if running {
 		if ticks >= r.untestedTicksMax() {
 			d.nextTick()
 		}
@@ -216,7 +246,8 @@ func (r *Raft) leaderDeadline(d *deadline) {
 	}
 }
 
-// peersDeadline mirrors what tickLeader does about peers that are silent.
+// peersDeadline mirrors what tickLeader does about peers that are silent. QuietTicks is the time since a peer's last message.
+// The leader steps down when the voters that still count for CheckQuorum are no quorum (hasActiveQuorum).
 func (r *Raft) peersDeadline(d *deadline) {
 	anyWiped := false
 	for i := range r.lead.peers {
@@ -226,7 +257,7 @@ func (r *Raft) peersDeadline(d *deadline) {
 		d.at(p.QuietTicks, r.cfg.ElectionTicks) // the peer becomes quiet, and is dropped if it was removed (dropLeaving)
 		d.at(p.QuietTicks, r.failureTicks())    // it stops counting for CheckQuorum
 		if p.State == progress.Snapshot {
-			d.at(p.QuietTicks, 2*r.cfg.ElectionTicks) // its snapshot transfer is abandoned
+			d.at(p.QuietTicks, streamSilenceTimeouts*r.cfg.ElectionTicks) // its snapshot transfer is abandoned
 		}
 	}
 

@@ -89,7 +89,7 @@
 //
 // Large logs and snapshots:
 //
-//	stream.go                               retransmitting snapshot chunks; why a transfer ends
+//	stream.go                               retransmitting snapshot chunks; why a transfer cannot stall
 //	stream_window.go                        how many snapshot chunks may be in flight
 //	stored.go fetch.go                      the log that is only in storage; reading it back
 //	backlog.go                              the compacted entries that a leader keeps for lagging peers

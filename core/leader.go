@@ -104,7 +104,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 		p.QuietTicks = saturatingAdd(p.QuietTicks, n)
 		p.Stream.AgeTicks = saturatingAdd(p.Stream.AgeTicks, n)
 		r.tickCatchUp(p, n)
-		if p.State == progress.Snapshot && p.QuietTicks >= 2*r.cfg.ElectionTicks {
+		if p.State == progress.Snapshot && p.QuietTicks >= streamSilenceTimeouts*r.cfg.ElectionTicks {
 			p.BecomeProbe(p.Match + 1)
 		}
 	}

@@ -11,12 +11,12 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // The invariant is Match < Next: the leader never goes back to entries that the peer has acknowledged. Nothing in this file
 // changes Match, so a wrong decision here costs time or bandwidth, but cannot commit an entry.
 //
-// A response has three positions:
+// A response, which the code calls a, has three positions. Elsewhere, a plain Match is the leader's p.Match.
 //
-//	Prev    The index that the append followed. Unless the append is rejected, the logs match there, durably or not.
-//	Match   How far the peer's log is both verified by this append and durable. The response to entries waits for the peer's
-//	        disk. The response to a heartbeat does not, so its Match may be less than its Prev.
-//	Hint    In a rejection, the peer's last entry that may match. Otherwise, the peer's last entry.
+//	a.Prev    The index that the append followed. Unless the append is rejected, the logs match there, durably or not.
+//	a.Match   How far the peer's log is both verified by this append and durable. The response to entries waits for the
+//	          peer's disk. The response to a heartbeat does not, so its a.Match may be less than its a.Prev.
+//	a.Hint    In a rejection, the peer's last entry that may match. Otherwise, the peer's last entry.
 //
 // # Example
 //
@@ -27,8 +27,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	peer     1 1 1 1 2 2
 //
 //	probe                       response              afterwards
-//	entry 9 after 8@3           rejected, Hint 6@2    Next 5, because 4@1 is the leader's last entry of term 2 or earlier
-//	entries 5-9 after 4@1       Match 9               Replicate, Match 9, Next 10
+//	entry 9 after 8@3           rejected, hint 6@2    Next 5, because 4@1 is the leader's last entry of term 2 or earlier
+//	entries 5-9 after 4@1       a.Match 9             Replicate, Match 9, Next 10
 //
 // # Why probing cannot stall
 //
@@ -43,18 +43,29 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	accepts only a part                Busy (case 4): each heartbeat brings a probe with entries, so Match rises whenever the
 //	                                   peer accepts more
 //
-// There are two situations in which a heartbeat cannot be a probe, because entry Next-1 is not in the leader's memory. The
-// leader then sends a bare heartbeat, which every log accepts, and acts as soon as the peer responds at all. If the entry is
-// in storage, the leader fetches it and probes. If it is not (Next <= sendableBase), the leader sends a snapshot.
+// A heartbeat cannot be a probe if entry Next-1 is not in the leader's memory. The leader then acts as follows. A bare heartbeat
+// is an empty append after index zero, which every log accepts.
+//
+//	the peer has been silent for an election timeout   Send only bare heartbeats, until it responds.
+//	otherwise, the entry is in storage                 Send a bare heartbeat, fetch the entry, and then probe.
+//	otherwise (Next <= sendableBase)                   Send a snapshot.
+//
+// # A Busy peer may stay Busy
+//
+// Busy ends when the peer acknowledges all of the latest probe. Under steady load, each heartbeat's probe has more entries than
+// the one before, and raises ProbeLast. If the peer's disk is slower than the heartbeat interval, each acknowledgement is for an
+// earlier probe, so the peer can stay Busy for as long as the load lasts, even after its state machine has caught up. It still
+// keeps up with the log, provided that its unacknowledged entries fit into one probe (Limits.MessageBytes).
 
 // noteProbeAccepted decides whether the probing of p ends with a response that is not a rejection. The caller has already
 // raised p.Match to a.Match, and p.Next past it, if they were lower. advanced is whether p.Match rose.
 func (r *Raft) noteProbeAccepted(p *progress.Progress, a *AppendEntriesResponse, advanced bool) {
 	// Case 1: the logs match at the probed index, which is not durable on the peer yet: a.Prev = Next-1 > Match. For example,
-	// the peer has entries up to 8, of which 5 are durable, and answers a heartbeat after 8 with Match 5. The leader pipelines
+	// the peer has entries up to 8, of which 5 are durable, and answers a heartbeat after 8 with a.Match 5. The leader pipelines
 	// from 9. Waiting for Match 8 would tie replication to a slow disk, and pipelining from 6 would send 6-8 again.
+	// Agreed tests that condition, and that the peer is not Busy.
 	if p.Agreed(a.Prev) {
-		p.StreamOn()
+		p.StreamOn() // enters Replicate, and keeps Next
 		return
 	}
 
@@ -79,9 +90,9 @@ func (r *Raft) noteProbeAccepted(p *progress.Progress, a *AppendEntriesResponse,
 	// Case 4: a probe is in flight, and the acknowledgement ends before ProbeLast. For example, the probe has entries 5-9, and
 	// the peer accepts only 5-6, because too many of its entries wait for its state machine. It would reject a window of further
 	// appends. So Probed sets Busy and returns false, and the next heartbeat brings a probe from 7. A response to an earlier
-	// append can look the same. Either way, Busy ends when the peer acknowledges all of the latest probe.
+	// append can look the same, because Probed tests only that ProbeSent is set and that a.Match < ProbeLast.
 	//
-	// Case 5: otherwise the peer has acknowledged the whole probe, and the leader pipelines from Match+1.
+	// Case 5: the peer has acknowledged the whole probe, or none is in flight. The leader pipelines from Match+1.
 	complete := p.Probed(a.Match, advanced)
 	if complete {
 		p.BecomeReplicate()
@@ -91,9 +102,10 @@ func (r *Raft) noteProbeAccepted(p *progress.Progress, a *AppendEntriesResponse,
 // noteRejection goes back to probing p at an earlier index, unless the rejection is stale. After one dropped append, the peer
 // rejects all that follow it, and the leader must go back only once. A rejection counts only in these cases:
 //
-//	Replicate   Match < a.Prev < Next
-//	Probe       Match < a.Prev = Next-1, which is the current probe
-//	Snapshot    never
+//	state       condition                 a rejection that fails it
+//	Replicate   Match < a.Prev < Next     was overtaken by an acknowledgement, or precedes the leader's last step back
+//	Probe       Match < a.Prev = Next-1   does not answer the current probe, or was overtaken likewise
+//	Snapshot    never                     answers an append from before the snapshot transfer
 func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
 	if p.State == progress.Replicate && a.Prev > p.Match && r.cfg.limitsRetransmission() {
 		if a.Prev >= p.Next {
@@ -103,8 +115,8 @@ func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
 		p.Window.BackOff()
 	}
 
-	// Refused checks the rest of the table. It then probes where the hint suggests, but at most at a.Prev, so that Next falls,
-	// and at least at Match+1.
+	// Refused ignores the rejection unless it meets the table's condition, of which it omits only a.Prev < Next, tested above.
+	// It then probes where the hint suggests, but at most at a.Prev, so that Next falls, and at least at Match+1.
 	p.Refused(a.Prev, r.nextAfter(a.Hint))
 }
 

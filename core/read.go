@@ -275,6 +275,9 @@ func (r *Raft) sendForwarded(out *Ready) {
 		ReadID{Replica: r.cfg.ID, Boot: r.cfg.Boot, Counter: r.follower.reads.counter}
 }
 
+// forwardedTimeouts is the number of election timeouts for which a follower waits for its leader to confirm a read.
+const forwardedTimeouts = 2
+
 // tickForwarded retransmits the latest request, and gives up once the oldest has waited for twice ElectionTicks: the
 // leader may be able to send but not to receive.
 func (r *Raft) tickForwarded(n uint32, out *Ready) {
@@ -288,7 +291,7 @@ func (r *Raft) tickForwarded(n uint32, out *Ready) {
 		f.earlier[i].ageTicks = saturatingAdd(f.earlier[i].ageTicks, n)
 	}
 	switch {
-	case f.oldestTicks() >= 2*r.cfg.ElectionTicks:
+	case f.oldestTicks() >= forwardedTimeouts*r.cfg.ElectionTicks:
 		r.refuseForwarded(out, RefusedTimeout)
 	case f.elapsedTicks >= r.cfg.HeartbeatTicks:
 		r.sendForwarded(out)

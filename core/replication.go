@@ -5,8 +5,11 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // Log replication on the leader (dissertation §3.5): what it sends to each peer, and what it learns from the responses.
 //
 // Messages may be dropped, duplicated or reordered, and a peer acknowledges entries only once its disk has them. The leader
-// tracks each peer as etcd does, and the invariant is that Match < Next, and that the peer's durable log matches the
-// leader's up to Match. Only an acknowledgement raises Match, and only Match counts towards a commit. Next is a guess.
+// tracks each peer as etcd does, and the invariant is that Match < Next, and that the peer has durably stored the leader's log
+// up to Match. Only an acknowledgement raises Match, and only Match counts towards a commit. Next is a guess.
+//
+// Match falls, to zero, only when a disk fault undoes acknowledged writes. A peer that has lost some entries to corruption is
+// p.Missing, and is sent them again (missing.go). A peer whose disk was wiped is p.Lost, and is sent no entries (lost.go).
 //
 //	state       the leader sends                                         see
 //	Probe       one append at a time, to find where the logs match       probe.go
@@ -14,10 +17,11 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	Snapshot    chunks of a snapshot, and no entries                     stream.go
 //
 // What the leader can send also depends on where Next is. Old entries are only in storage, and older ones are gone; see
-// stored.go. Without Config.Fetches, the two bases are equal.
+// stored.go. Without Config.Fetches, no entry is only in storage, and the second row does not occur.
 //
-//	              sendableBase()                   log.base                  last index
-//	── send a snapshot ──┤── fetch from storage first ──┤── send from memory ──┤
+//	Next is after log.base                       The entries are in memory.
+//	Next is after sendableBase, up to log.base   They must be fetched from storage first.
+//	Next is at or before sendableBase            They are gone, and the peer needs a snapshot.
 //
 // # Example
 //
@@ -206,6 +210,10 @@ func (r *Raft) knowsPosition(p *progress.Progress) bool {
 
 // handleAppendEntriesResponse handles a peer's response to an append or a heartbeat. A response of an older term counts for
 // nothing: not as an acknowledgement, not as contact, and not for a ReadIndex round.
+//
+// p points into r.lead.peers, so it is valid until a peer is dropped or this replica steps down. Only the last two calls can
+// cause that: abandonTarget and resumeWaiters. A commit cannot, not even that of a membership change: a leader acts on a
+// committed configuration only at the end of the step (advanceChange).
 func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	// Two kinds of response may acknowledge entries that the peer no longer has, and must not count: one from before the peer
 	// lost entries to corruption (missing.go), and any from a peer whose disk was wiped (lost.go).
@@ -230,11 +238,11 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	}
 	r.noteMatch(p, a, out)
 
-	// Even a rejection confirms leadership for reads and leases. This comes after noteMatch because it may send heartbeats,
-	// which would begin a snapshot transfer that this response has just made needless.
+	// Even a rejection confirms leadership for reads and leases. If noteAnswer completes a ReadIndex round, it sends the next
+	// round's heartbeats. Before noteMatch, those could begin a snapshot transfer that this response has just made needless.
 	r.noteAnswer(p, a.Round, a.Sent, out)
 
-	p.Unfit = a.Unfit
+	p.Unfit = a.Unfit // the peer says that it cannot lead at present
 	if p.Unfit && p.ID == r.transfer.target {
 		// The target of a leadership transfer cannot take over. A leader that has resigned or was removed may step down here.
 		r.abandonTarget(out)
@@ -278,7 +286,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		}
 	}
 
-	// One acknowledgement commits nothing by itself: leaderCommit counts the Match of every voter.
+	// One acknowledgement commits nothing by itself: leaderCommit counts the Match of every voter. It leaves p valid.
 	if advanced && p.Match > r.log.commitIndex {
 		r.leaderCommit(out)
 	}
@@ -286,13 +294,13 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 	r.sendEntries(p, out)
 }
 
-// resumeWaiters continues what has waited for p's log to catch up: a leadership transfer to p, its promotion, or its removal,
+// resumeWaiters continues what has waited for p's log to grow: a leadership transfer to p, its promotion, or its removal,
 // which it learns from the log. It may drop p from the peers, so the caller must not use p afterwards.
 func (r *Raft) resumeWaiters(p *progress.Progress, a *AppendEntriesResponse, out *Ready) {
 	if p.ID == r.transfer.target && !r.transfer.timeoutNowSent {
 		r.sendTimeoutNow(out)
 	}
-	r.catchUp(p, a)
+	r.catchUp(p, a) // measures whether a learner is close enough to be promoted
 	if p.Leaving {
 		r.dropLeaving()
 	}

@@ -11,31 +11,30 @@ import (
 // catches up. So with Config.Fetches, the log continues in storage before the part that is in memory, and the core reads
 // entries back when it needs them; see fetch.go. Without Config.Fetches, the log begins after log.base.
 //
-//	stored.base      stored.compacted   snapshot           log.base           last index
-//	    500                800            900                1000                1200
-//	     ├──── backlog ─────┼───────────── evicted ───────────┼──── in memory ────┤
-//	      ▲        ▲
-//	      │        lead.unsendable = sendableBase() = 650
-//	      stored.reportedKeep = 501
+//	stored.base      stored.compacted      snapshot        log.base           last index
+//	    500                800               900             1000                1200
+//	     ├──── backlog ─────┼─────────────────┴───────────────┤                   │
+//	     ├───────────────── only in storage ──────────────────┼──── in memory ────┤
 //
-//	position       meaning                                                              raised by
-//	log.base       Later entries are in memory.                                         handleEvict, compactTo
-//	snapshot       The latest snapshot ends here, which may also be after log.base.     a new snapshot
-//	compacted      Storage must recover the later entries after a restart.              compactTo
-//	stored.base    The core knows nothing of earlier entries.                           trimBacklog
-//	reportedKeep   The backlog's first entry, stored.base+1, or zero if it is empty.    trimBacklog
-//	unsendable     A leader sends no entry up to here. It is usually zero.              a failed fetch, InputResync
-//	sendableBase   The greater of stored.base and unsendable.
+// An entry leaves in three steps, each of which moves one position to the right:
 //
-// The backlog is the part of the compacted log that a leader keeps for lagging peers; see backlog.go. Storage may give it up at
-// any time. In the picture, a fetch of entry 650 has failed. A peer that needs entry 650 therefore gets the snapshot, one that
-// needs 651 gets fetched entries, and one that needs 1001 gets entries from memory.
+//  1. It is dropped from memory (log.base), by an eviction or by a compaction. Afterwards the core keeps only its term.
+//  2. It is compacted (stored.compacted). A snapshot covers it, so storage need not recover it after a restart. A leader asks
+//     storage to keep it for lagging peers nevertheless, in the backlog.
+//  3. It is trimmed from the backlog (stored.base), and the core forgets it; see backlog.go.
+//
+// In the picture, a peer that needs entry 500 gets the snapshot, one that needs 501 gets fetched entries, and one that needs 1001
+// gets entries from memory. The snapshot may also end after log.base.
 //
 // While any entry is only in storage, the invariants are:
 //
-//   - stored.base <= compacted <= snapshot, so every entry is either in the snapshot or in the log.
-//   - Every entry up to log.base is committed and durable, so it never changes. The core keeps only the terms of these entries.
-//     A term and an index identify an entry (Log Matching), so it can verify whatever storage returns.
+//   - stored.base <= stored.compacted <= snapshot, so every entry is either in the snapshot or in the log.
+//   - Every entry up to log.base is committed, so it never changes. A term and an index identify an entry (Log Matching), so the
+//     core can verify whatever storage returns.
+//   - Every entry after the snapshot and up to log.base is durable in the log.
+//
+// Storage may be unable to return an entry that the snapshot covers: it may give up the backlog at any time, and a compaction
+// does not wait for the log's writes. The fetch then fails, and the peer gets the snapshot; see sendableBase.
 
 // Evicted describes entries after the snapshot that storage has not loaded at startup; see State.Evicted.
 type Evicted struct {
@@ -60,7 +59,7 @@ type storedLog struct {
 	runs []storedRun
 	// compacted is the latest value of Ready.Compact, or the index of a snapshot that has since replaced the log.
 	compacted Index
-	// reportedKeep is the latest value of Ready.Keep.
+	// reportedKeep is the latest value of Ready.Keep: the backlog's first entry, or zero if it is empty. Only trimBacklog uses it.
 	reportedKeep Index
 }
 
@@ -138,6 +137,10 @@ func (r *Raft) LogBytesAfter(i Index) uint64 {
 }
 
 // sendableBase returns the index after which this replica can send entries. A peer whose log ends earlier needs a snapshot.
+//
+// It is usually the index before the oldest entry that the core knows. But lead.unsendable, which is otherwise zero, can raise
+// it. If the fetch of entry 650 fails, handleFetched sets that to 650, so that the leader does not try the read again.
+// InputResync sets it to force a snapshot on a peer.
 func (r *Raft) sendableBase() Index {
 	if len(r.stored.runs) == 0 {
 		return r.log.base.Index
@@ -151,7 +154,9 @@ func (r *Raft) handleEvict(bytes uint64, out *Ready) {
 		return // nothing could read the entries back
 	}
 	if len(out.Messages) > 0 {
-		return // a report in the same input has caused messages, which may point into the log
+		// The input has also carried Input.Persisted, which Step handles first, and which can make a leader send appends. Those
+		// point to entries in memory, and dropping an entry clears it. The host can ask for the eviction again.
+		return
 	}
 
 	// An entry must be applied, or the state machine still needs it. It must also be durable, or storage cannot return it.
@@ -161,9 +166,15 @@ func (r *Raft) handleEvict(bytes uint64, out *Ready) {
 		return
 	}
 
-	// The last such entry stays too. A marker, which is a snapshot without data, is taken one entry before the last applied one,
-	// and needs that position in memory.
-	r.dropFromMemory(min(appliedAndDurable-1, l.tail(l.lastIndex(), bytes)))
+	// The last such entry stays too, for a state machine that has its own disk. Its host takes snapshots without data ("markers")
+	// one entry before the last applied one. That leaves a higher index for a snapshot with data, should a peer need one, because
+	// the core adopts only a later snapshot. The term and digest at the marker's index must still be in memory.
+	mayDropTo := appliedAndDurable - 1
+
+	// The entries after this index fit into the given number of bytes.
+	wantsDropTo := l.tail(l.lastIndex(), bytes)
+
+	r.dropFromMemory(min(mayDropTo, wantsDropTo))
 }
 
 // dropFromMemory moves log.base forward to an entry that is applied, and is durable in the log or in a snapshot. With
@@ -187,11 +198,15 @@ func (r *Raft) dropFromMemory(to Index) {
 			last = end.Index
 		}
 	}
-	l.compact(to)
+	l.compact(to) // affects only memory
 	r.compactConfigurations(to)
 }
 
-// compactTo drops the entries up to an applied one from memory, and lets storage drop those that the snapshot covers.
+// compactTo takes steps 1 and 2 together: it drops the entries up to the index to from memory, and lets storage drop those that
+// the snapshot covers. Any of them that is still in memory must be applied, and covered by the snapshot.
+//
+// It lacks the guard of handleEvict. If Input.Persisted in the same input has made a leader send entries up to the index to, they
+// are cleared in that message too. Package replica avoids this, because it sends Persisted only in an input of its own.
 func (r *Raft) compactTo(to Index, out *Ready) {
 	compacted := r.log.base.Index // without Config.Fetches, storage and memory begin at the same entry
 	if r.cfg.Fetches {
@@ -199,7 +214,8 @@ func (r *Raft) compactTo(to Index, out *Ready) {
 	}
 	r.dropFromMemory(to)
 
-	// After an eviction, the index to may be past the snapshot. Storage must keep the entries that the snapshot does not cover.
+	// The caller chooses how much stays in memory, so it passes at least log.base. An eviction may have moved that past the
+	// snapshot, as in the picture, where to is 1000. Storage must keep 901-1000, which the snapshot does not cover.
 	covered := min(to, r.snapshot.Index)
 	if covered > compacted {
 		out.Compact = covered

@@ -4,6 +4,7 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 
 // The leader's side of a snapshot transfer: which chunk it sends next, and when it sends one again. A progress.Stream holds the
 // state of one transfer. snapshot.go begins and ends transfers, and stream_window.go decides how many chunks may be in flight.
+// That may be several ("pipelining"), unless the limits allow only one (pipelinesChunks).
 //
 //	0              Offset            Next                  Size
 //	├─ acknowledged ─┼─── in flight ───┼──── not yet sent ────┤
@@ -24,12 +25,15 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	          The response to chunk 500 has Received 300 too, but Sent 20 is from before the rewind, so it changes nothing.
 //	tick 28   A response has Received 400. That becomes Offset, and the leader sends chunk 400.
 //
-// # Why a transfer ends
+// RewoundAt keeps one loss from causing many rewinds. It is zero at first. Every retry of a failed installation sets it to the
+// current tick. Any other rewind does so only with pipelining.
 //
-// A follower that stays silent for two election timeouts has its transfer abandoned (tickLeader), and so has one that restarts
-// (noteContact). Any other follower answers heartbeats. Each such response calls repeatChunk, which sends the chunk at Offset
-// again once it is overdue, after a bounded wait. So eventually the follower answers a repeated chunk, and its response is one
-// of these, whatever the leader believed:
+// # Why a transfer cannot stall
+//
+// The leader abandons the transfer if the follower stays silent for two election timeouts (tickLeader), or reboots (noteContact).
+// Any other follower answers heartbeats. Each such response calls repeatChunk, which sends the chunk at Offset again once it is
+// overdue, after a bounded wait. So eventually the follower answers a repeated chunk, and its response is one of these, whatever
+// the leader believed:
 //
 //	the follower had          it reports          the leader
 //	Offset bytes or more      Received > Offset   raises Offset (case 1 of noteReceived)
@@ -39,11 +43,15 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //
 // Each round therefore adds a chunk, or corrects Offset so that the next round does. A follower that is still installing another
 // snapshot reports zero bytes until its disk has finished. The follower's bytes are lost only if a later snapshot or leader
-// replaces the transfer, if it restarts, or if it fails to store the snapshot (case 2).
+// replaces the transfer, if it reboots, or if it fails to store the snapshot (case 2). A late response can lower Offset by
+// mistake, but takes no byte from the follower, so the next round raises Offset again.
 //
 // Two faults can make a transfer repeat for as long as they last: a follower that cannot store the snapshot, and a leader that
 // cannot read it. A leader that needs such a follower steps down if the others could commit without it (noteFailedSnapshot),
 // and an unreadable snapshot is replaced (unreadable.go).
+
+// streamSilenceTimeouts is the number of election timeouts of silence after which a leader abandons a snapshot transfer.
+const streamSilenceTimeouts = 2
 
 // noteReceived acts on a response in which a follower reports how much of the current snapshot it has.
 func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, out *Ready) {
@@ -56,7 +64,7 @@ func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, ou
 
 	case reportsFailedInstall(s, a) && r.cfg.pacesSnapshotRestarts():
 		// Case 2: the follower had every byte, could not store the snapshot, and has dropped it.
-		r.restartFailedStream(p, out)
+		r.retryFailedInstall(p, out)
 
 	case reportsLostBytes(s, a):
 		// Case 3: the follower has less than it acknowledged, and would discard every chunk from Offset on.
@@ -92,35 +100,40 @@ func reportsLostBytes(s *progress.Stream, a *InstallSnapshotResponse) bool {
 	}
 
 	// The follower may have lost 500 bytes, and then have begun again with a late copy of the first chunk, so that it reports 100.
-	// The leader believes that only if the chunk at Offset was overdue, and the response answers its repetition or a later chunk.
-	// The repetition was sent in tick RewoundAt, so that tick counts.
-	return s.Repeats > 0 && a.Sent >= s.RewoundAt
+	// The leader believes that only if the chunk at Offset was overdue and has been repeated.
+	//
+	// With pipelining, RewoundAt is the tick of that repetition, so a response to a chunk from an earlier tick does not count.
+	// Without pipelining, a repetition does not set RewoundAt, so even such a late response may count. That mistake also costs
+	// one chunk, and the rewind resets Repeats, so it cannot recur until another chunk is overdue.
+	repeated := s.Repeats > 0
+	return repeated && a.Sent >= s.RewoundAt
 }
 
 // reportsGap reports whether a shows that the follower has discarded a chunk because the one at Offset has not arrived.
 func (r *Raft) reportsGap(s *progress.Stream, a *InstallSnapshotResponse) bool {
-	// With only one chunk in flight, no later chunk can have caused the response. A rewind sets Window to zero.
+	// With only one chunk in flight, no later chunk can have caused the response. Window is the number of bytes that may be in
+	// flight, and zero allows only one chunk.
 	severalInFlight := s.Window > 0 && s.Next-s.Offset > uint64(r.cfg.Limits.ChunkBytes)
 
 	// All the chunks after a dropped one report the same gap, and the leader must rewind only once for them.
 	return a.Received == s.Offset && severalInFlight && sentAfterRewind(s, a.Sent)
 }
 
-// Stream.RewoundAt is the tick of the latest rewind, and serves two purposes. It tells the responses to chunks from before the
-// rewind from later ones (sentAfterRewind, reportsLostBytes), and it limits restarts to one in a tick (restartFailedStream). They
-// share one field because it is part of the state's hash, which recordings fix.
-
-// sentAfterRewind reports whether a chunk that was sent in the given tick is certain to have followed the latest rewind. One
-// from the tick of the rewind may have preceded it.
+// sentAfterRewind reports whether a chunk that was sent in the given tick is certain to have followed the rewind that RewoundAt
+// records. One from the same tick may have preceded it.
 func sentAfterRewind(s *progress.Stream, sent uint64) bool { return sent > s.RewoundAt }
 
-// restartFailedStream begins a snapshot again that the follower could not store, unless the stream was already rewound in this
-// tick. If a snapshot has a single chunk, each copy of that chunk fails by itself and causes another. On a network that duplicates
-// messages, the copies would multiply for as long as the follower's disk is full.
-func (r *Raft) restartFailedStream(p *progress.Progress, out *Ready) {
+// retryFailedInstall sends a snapshot that the follower could not store again from its first byte, at most once in a tick.
+//
+// The limit matters for a snapshot of a single chunk. Each copy of that chunk that reaches the follower can be a whole attempt to
+// install it, with its own report of failure. If every report caused a retry, a network that duplicates messages would turn one
+// copy into two, and those into four, for as long as the follower's disk is full.
+func (r *Raft) retryFailedInstall(p *progress.Progress, out *Ready) {
 	s := &p.Stream
 	if s.RewoundAt == r.lead.ticks {
-		return // if no other copy is in flight, repeatChunk sends one, and its response leads to case 3
+		// This tick has had a retry or, with pipelining, some other rewind. If the follower still needs the first chunk, it
+		// answers the next one that it gets with Received 0, which is case 3.
+		return
 	}
 
 	s.Offset = 0
@@ -144,9 +157,9 @@ func (r *Raft) repeatChunk(p *progress.Progress, out *Ready) {
 // chunkDoublings is how many times the wait for the response to a chunk may double.
 const chunkDoublings = 5
 
-// chunkTicks returns the age at which the chunk at Offset is overdue: two round trips, plus two heartbeat intervals that double
-// with each repetition, up to 64. The follower responds only when its disk has the chunk, and a slow disk is no reason to send
-// the same bytes again and again.
+// chunkTicks returns the age at which the chunk at Offset is overdue: two round trips (TripTicks each), plus a backoff. The
+// backoff is 2 heartbeat intervals, and doubles with each repetition, up to 64 intervals. The follower responds only when its
+// disk has the chunk, and a slow disk is no reason to send the same bytes again and again.
 func (r *Raft) chunkTicks(s *progress.Stream) uint32 {
 	backoff := (2 * r.cfg.HeartbeatTicks) << min(s.Repeats, chunkDoublings)
 	return backoff + 2*s.TripTicks
@@ -161,7 +174,7 @@ func (r *Raft) rewindStream(p *progress.Progress, out *Ready) {
 	r.sendOnlyChunk(p, out)
 }
 
-// sendOnlyChunk makes the chunk at Offset the only one in flight: it closes the window, restarts the wait and sends that chunk.
+// sendOnlyChunk makes the chunk at Offset the only one in flight: it resets the window and the wait, and sends that chunk.
 func (r *Raft) sendOnlyChunk(p *progress.Progress, out *Ready) {
 	s := &p.Stream
 	s.AgeTicks = 0

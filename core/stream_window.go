@@ -10,13 +10,13 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	0              Offset            Next       Offset+Window          Size
 //	├─ acknowledged ─┼─── in flight ───┼─ may be sent ─┼───── waiting ────┤
 //
-// The invariant is that the leader sends a chunk only if that is the only one in flight, or if the bytes in flight then stay
-// within both Window and Limits.SnapshotWindowBytes.
+// Window is Stream.Window, a number of bytes. The invariant is that the leader sends a chunk only if that is the only one in
+// flight, or if the bytes in flight then stay within both Window and Limits.SnapshotWindowBytes.
 //
-// The window starts at one chunk, and is resized from samples. A sample is the bytes that are in flight when it begins, and ends
-// when they are all acknowledged, about one round trip later. The new window is what the follower receives in two round trips
-// and a heartbeat interval, at the sample's rate. If a sample of several chunks took no longer than one chunk does, the link is
-// far from full, and the window is twice that.
+// Window is zero at first and after a rewind, which thus allows one chunk. It is resized from samples. A sample is the bytes
+// that are in flight when it begins, and ends when they are all acknowledged, about one round trip later. The new window is what
+// the follower receives in two round trips and a heartbeat interval, at the sample's rate. If a sample of several chunks took no
+// longer than one chunk does, the link is far from full, and the window is twice that.
 //
 // # Example
 //
@@ -75,7 +75,9 @@ func beginSample(s *progress.Stream) {
 	s.SampleBytes = s.Next - s.Offset
 }
 
-// resizeWindow ends a sample, whose last chunk was sent in the given tick. It updates the round trip, TripTicks, and the window.
+// resizeWindow ends a sample, and updates the round trip, TripTicks, and the window. sent is the tick of the chunk whose response
+// has ended the sample. That is usually the sample's last chunk, but after a rewind it may be one from before the rewind. Step
+// has refused any response whose tick is in the future (checkClaims).
 func (r *Raft) resizeWindow(s *progress.Stream, sent uint64) {
 	took := r.lead.ticks - sent + 1 // rounded up, and so never zero
 	singleChunk := s.SampleBytes <= uint64(r.cfg.Limits.ChunkBytes)
@@ -87,7 +89,7 @@ func (r *Raft) resizeWindow(s *progress.Stream, sent uint64) {
 	}
 
 	if !sentAfterRewind(s, sent) {
-		// The chunks from before the rewind may still occupy the link, so the window stays closed for another round trip.
+		// The chunks from before the rewind may still occupy the link, so Window stays as it is for another round trip.
 		return
 	}
 
