@@ -16,9 +16,11 @@ package core
 //	stalled         stalled alone, or wait >= 10 T           it does not campaign, and as the leader it refuses proposals
 //	                                                         while an entry is uncommitted
 //
-// The shared part of the wait is the time in which this replica led and saw no other voter's disk do better. The invariant is
-// that shared <= wait, and that both return to zero whenever the disk makes progress. The verdicts affect only liveness: an
-// entry or a vote counts once the host has reported it durable, whatever they say.
+// The shared part of the wait is the time in which this replica led and saw no other voter's disk do better. A voter does
+// better if it has stored more than the leader, and either has the whole log or has stored something within the last T/2.
+//
+// The invariant is that shared <= wait, and that both return to zero whenever the disk makes progress. The verdicts affect only
+// liveness: an entry or a vote counts once the host has reported it durable, whatever they say.
 //
 // # Example
 //
@@ -27,7 +29,8 @@ package core
 //	tick   wait   shared
 //	4      4      4        The followers have stored entry 10. They have the whole log, so their disks do better.
 //	24     24     4        They have had nothing to write for 20 ticks, half of stallTicks, and may have hung unnoticed.
-//	                       The leader tests them with a no-op, entry 11.
+//	                       The leader tests them with a no-op, entry 11. They lack it, and have stored nothing within
+//	                       T/2, so they no longer do better.
 //
 // If only the leader's disk hangs:
 //
@@ -74,8 +77,8 @@ type diskMonitor struct {
 // aloneTicks returns the part of the wait in which another voter's disk did better, or may have.
 func (d *diskMonitor) aloneTicks() uint32 { return d.waitTicks - d.sharedTicks }
 
-// wait adds n ticks to the wait. Another voter's disk did better during the first peerAhead of them, and the rest are shared.
-func (d *diskMonitor) wait(n, peerAhead uint32) {
+// extendWait adds n ticks to the wait. Another voter's disk did better during the first peerAhead, and the rest are shared.
+func (d *diskMonitor) extendWait(n, peerAhead uint32) {
 	n = min(n, foreverTicks-d.waitTicks) // the counters must not wrap around
 	d.waitTicks += n
 	d.sharedTicks += n - min(n, peerAhead)
@@ -141,7 +144,7 @@ func (r *Raft) tickDisk(n uint32, wasStalled bool, out *Ready) {
 		return
 	}
 
-	r.disk.wait(n, r.peerAheadTicks())
+	r.disk.extendWait(n, r.peerAheadTicks())
 	r.reportStall(wasStalled, out)
 
 	if r.diskStalledAlone() && r.role == RoleLeader && !r.transfer.active() {

@@ -81,10 +81,12 @@
 //
 //	patience.go                             longer timeouts for the failure detectors, on request
 //	disk.go                                 judging the local disk: slow, stalled, or stalled alone
-//	health.go                               the facts about each peer, and which decision uses which
+//	health.go                               the facts about each peer; CheckQuorum; a working quorum for a change
 //	stuck.go                                a leader that commits nothing steps down
+//	apply_rounds.go                         measuring whether a new member's state machine has caught up
+//	apply_report.go                         what a new member reports while its state machine is behind
+//	joining.go                              when a leader promotes a learner whose state machine lags
 //	blocked.go                              replicas that a quorum must not come to depend on
-//	joining.go                              when a promotion waits for the learner's state machine
 //	priority.go                             moving leadership to a voter of higher priority
 //
 // Large logs and snapshots:

@@ -164,7 +164,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 	if u := r.applyRounds; u != (applyRounds{}) { // likewise
 		h.word(uint64(u.target))
 		h.timer(u.ticks, r.cfg.ElectionTicks)
-		h.flag(u.short)
+		h.flag(u.beganClose)
 		if r.cfg.promotesLaggingLearners() {
 			h.flag(u.first)
 		}

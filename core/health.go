@@ -18,44 +18,34 @@ import (
 //
 // # Which decision uses which fact
 //
-// The facts are the fields of peerHealth, below. A voter counts for a decision if it has all the facts in the third column, and
-// none in the fourth. Of several rows for one decision, any one is enough.
+// The facts are the fields of peerHealth, below. This file makes the two decisions that ask for a quorum of healthy voters:
 //
-//	decision                          file          needs                            is ruled out by
-//	keep leading (CheckQuorum)        here          active
-//	begin a membership change         here          active, heard (1)                missing, stalled, blocked (2)
-//	continue a planned change         here          active, heard                    missing, stalled, blocked (2)
-//	delay its replacement             joining.go    active
-//	answer for a lagging learner      joining.go    active                           blocked
-//	transfer leadership to it         transfer.go                                    quiet, declines, wiped, receivesSnapshot
-//	transfer to it by priority        priority.go   hasCommitted, wroteSinceRestart  the same
-//	could this leader still commit?   stuck.go      hasNextEntry
-//	                                                active                           declines, a snapshot that cannot be had
-//	could the others commit instead?  stuck.go                                       active, wiped
-//	                                                hasNextEntry                     declines without hasWholeLog
-//	                                                a snapshot that cannot be had    missing, wiped
+//	decision                     a voter counts if it is   unless it is
+//	keep leading (CheckQuorum)   active
+//	append a new configuration   active, and heard (1)     missing, or stoppedStoring
 //
-//	(1) Only if some voter is missing entries.
-//	(2) Only if the change makes a majority need more blocked voters than it does already; see blocked.go.
+//	(1) For the first configuration of a change, only if some voter is missing entries.
 //
-// The rows cannot be merged, because their mistakes have different costs. A leader that steps down in error interrupts every
-// client, so CheckQuorum gives a peer the benefit of every doubt. A configuration without a working quorum can stop the cluster
-// until a replica returns, so a change gives almost none. A transfer by priority can wait, so it demands more than one that
-// replaces a failing leader.
+// The two differ because their mistakes have different costs. A leader that steps down in error interrupts every client, so
+// CheckQuorum gives a peer the benefit of every doubt. A configuration without a working quorum can stop the cluster until a
+// replica returns, so a change gives almost none.
+//
+// The remaining facts serve decisions that their own files explain: blocked.go and joining.go (further conditions for a new
+// configuration), transfer.go and priority.go (the choice of a successor), and stuck.go (stepping down when nothing commits).
 //
 // # Example
 //
 // The election timeout is 30 ticks, and replica 1 leads the voters {1, 2, 3}. Voter 2 is healthy. The disk of voter 3 has hung
-// at index 10, and the commit index is 15. Once voter 3 has noticed that, its responses say Unfit. It is then active and
-// declines, and if it has stored nothing for 30 ticks, it is also stalled. So it counts for CheckQuorum, and the leader would
-// still serve reads if voter 2 failed. But it is no target for a transfer, and the removal of voter 2 is refused, because the
-// voters {1, 3} could commit nothing.
+// at index 10, and the commit index is 15. Once voter 3 has noticed that, its responses say Unfit. It then has the facts active
+// and declines and, once it has stored nothing for 30 ticks, stoppedStoring. So it counts for CheckQuorum, and the leader would
+// still serve reads if voter 2 failed. But the removal of voter 2 is refused, because the voters {1, 3} could commit nothing.
 
 // peerHealth is what a leader knows about one member at one moment. It is computed on demand and never stored. The leader
 // itself is always active and heard, and has none of the facts that a peer reports.
 type peerHealth struct {
-	// Contact. The two timeouts cannot be one. A host under load adds patience so that a late response does not depose the
-	// leader, but that is no reason to choose the late peer as a successor.
+	// Contact. Patience is time that a host under load adds to its failure detectors, so that a late response does not depose
+	// the leader. That is no reason to choose the late peer as a successor, so there are two timeouts, and a peer between them
+	// is both active and quiet.
 
 	// active means that the peer is not wiped, and has responded within an election timeout plus the patience. A new leader
 	// starts that timer at its election, so at first it assumes that every peer is active.
@@ -79,8 +69,8 @@ type peerHealth struct {
 
 	// The peer's durable log.
 
-	// stalled means that the peer has stopped storing entries; see PeerStuck.
-	stalled bool
+	// stoppedStoring means that the peer's disk seems to be full or hung. PeerStuck computes it, and exports it to the host.
+	stoppedStoring bool
 	// hasCommitted means that the peer has stored all committed entries, and hasWholeLog that it has stored all entries.
 	hasCommitted bool
 	hasWholeLog  bool
@@ -109,7 +99,7 @@ func (r *Raft) healthOf(id ReplicaID) peerHealth {
 		declines: p.Unfit,
 		blocked:  p.Blocked,
 
-		stalled:           r.PeerStuck(id),
+		stoppedStoring:    r.PeerStuck(id),
 		hasCommitted:      p.Match >= r.log.commitIndex,
 		hasWholeLog:       p.Match == r.log.lastIndex(),
 		hasNextEntry:      r.hasNextEntry(id),
@@ -145,7 +135,7 @@ func (r *Raft) hasNextEntry(id ReplicaID) bool {
 func (r *Raft) nextToCommit() Index { return max(r.log.commitIndex+1, r.lead.termStart) }
 
 // PeerStuck reports whether this replica leads, and a present or planned voter has stopped storing entries, as it does on a
-// full or hung disk. Such a peer may still answer heartbeats. It says that it is unfit, lacks committed entries, and has
+// full or hung disk. Such a peer may still answer heartbeats. It reports trouble, lacks committed entries, and has
 // stored none for an election timeout.
 func (r *Raft) PeerStuck(id ReplicaID) bool {
 	c := r.latestConfiguration()
@@ -156,8 +146,8 @@ func (r *Raft) PeerStuck(id ReplicaID) bool {
 		return false // any other learner always says Unfit, because it may not campaign
 	}
 
-	// A blocked learner whose promotion keeps the size of the quorum uses Unfit for another purpose, and leaves it clear if its
-	// disk is full (see saysUnfit in joining.go). Blocked stands in for it.
+	// A peer with a full or hung disk says Unfit, with one exception. If its promotion would not enlarge the quorum, a learner
+	// that says Blocked leaves Unfit clear, because the two together could get it promoted. Blocked is then its report.
 	p := r.peer(id)
 	blockedLearner := p.Blocked && c.Promotes(id) && r.plansSameQuorum()
 	reportsTrouble := p.Unfit || blockedLearner
@@ -196,7 +186,7 @@ func (r *Raft) mayContinuePlan(next *Configuration) bool {
 // hasWorkingQuorum reports whether a quorum of next responds and is able to commit. A configuration takes effect as soon as it
 // is appended. Without such a quorum the leader could commit nothing more, and no replica that has the entry could be elected.
 func (r *Raft) hasWorkingQuorum(next *Configuration, mustBeHeard bool) bool {
-	if r.reliesMoreOnBlocked(next, mustBeHeard) {
+	if r.increasesShortfall(next, mustBeHeard) {
 		// Blocked voters can still commit, so they have a weaker rule of their own; see blocked.go.
 		return false
 	}
@@ -214,7 +204,7 @@ func (r *Raft) hasWorkingQuorum(next *Configuration, mustBeHeard bool) bool {
 		case h.missing:
 			// If this leader failed during the repair, the voter might be unable to elect another.
 			return false
-		case h.stalled && r.cfg.changesNeedProvenQuorum():
+		case h.stoppedStoring && r.cfg.changesNeedProvenQuorum():
 			// The voter responds, but would not store the configuration.
 			return false
 		default:

@@ -102,7 +102,7 @@ func TestReplacementsLeaveAMajorityThatCanAnswer(t *testing.T) {
 				}
 
 				// A replica that is slower than the load falls behind again, whenever it is promoted.
-				able := func(v ReplicaID) bool { return c.canAnswer(v) || (v != id && !c.replicas[v].applyLags()) }
+				able := func(v ReplicaID) bool { return c.canAnswer(v) || (v != id && !c.replicas[v].applyBehind()) }
 				all := c.members(c.leader()).Voters
 				if n := len(slices.DeleteFunc(slices.Clone(all), able)); 2*n >= len(all) {
 					t.Fatalf("%d of the voters %v are far behind", n, all)

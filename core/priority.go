@@ -10,6 +10,12 @@ package core
 // least 8 election timeouts before each attempt, and that each attempt at the same voter doubles that wait, up to 512 election
 // timeouts, until one has lasted. None of this affects safety.
 //
+// Two timers run towards the same limit, preferredWaitTicks:
+//
+//	timer                        advanced by         while this replica       at the limit, it
+//	leaderState.preferredTicks   tickPreferredWait   leads                    makes the next attempt
+//	preference.ledTicks          tickPreference      follows the last target  forgets its attempts, because one has lasted
+//
 // # Example
 //
 // The election timeout is 30 ticks. Voter 2 has a higher priority than voter 1.
@@ -63,6 +69,9 @@ func (r *Raft) maybeTransferToPreferred(out *Ready) {
 	}
 	r.preference.attempts++
 	r.lead.preferredTicks = 0
+
+	// This cannot fail, because readyForPreference implies possibleTarget. A voter that has all committed entries receives no
+	// snapshot, and one whose disk was wiped counts as having stored nothing.
 	r.beginTransfer(transferPreferred, target, out)
 }
 
@@ -70,8 +79,8 @@ func (r *Raft) maybeTransferToPreferred(out *Ready) {
 // It returns zero if there is none, or if the wait is not over.
 func (r *Raft) preferredVoter() ReplicaID {
 	c := r.latestConfiguration()
-	hasPriorities := len(c.Members) > 0
-	if !hasPriorities || r.lead.preferredTicks < r.preferredWaitTicks() {
+	mayHavePriorities := len(c.Members) > 0 // Members lists only the members that have an address or a priority
+	if !mayHavePriorities || r.lead.preferredTicks < r.preferredWaitTicks() {
 		return 0
 	}
 

@@ -214,7 +214,7 @@ type Raft struct {
 	// see blocked.go.
 	restoring Index
 	diskFull  bool
-	// applyRounds measures the state machine of a new voter; see joining.go.
+	// applyRounds measures the state machine of a new voter; see apply_rounds.go.
 	applyRounds applyRounds
 	// unreadable is set if the host cannot read the latest snapshot.
 	unreadable bool

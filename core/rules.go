@@ -10,11 +10,13 @@ package core
 // For example, a recording of v0.7.0 sets Config.Rules to 6. In its replay, the predicates of versions 3 to 6 are true, and
 // those of versions 7 to 9 are false.
 
-// The values of Config.Rules. Each is also a version in package recording, and is named after the first release that has it.
+// The values of Config.Rules. Each is also a version in package recording. Version 3 is named after its one rule, and each
+// later one after the first release that has it.
 //
-// A fix that changes only the runs that meet the bug needs no version. An old recording of such a run stops at its first
-// differing checkpoint, and the error names the release that can replay it. Any other change to how a replica responds to
-// its inputs takes the next version, once in a release. A version is never a reason to leave a bug.
+// A change to how a replica responds to its inputs takes the next version, once in a release. A fix that changes only the runs
+// that meet the bug may do without a predicate, although several below have one. An old recording of such a run then stops at
+// the first state hash that differs, and the error names the release that can replay it. A version is never a reason to leave
+// a bug.
 const (
 	rulesPeerDisks = 3
 	rulesOfV04     = 4
@@ -26,7 +28,10 @@ const (
 	rulesLatest    = rulesOfV010
 )
 
-// follows reports whether the replica follows a rule set, which includes all earlier ones. Only the predicates below call it.
+// follows reports whether the replica follows the rules that a version has added. Only the predicates below call it.
+//
+// Config.Rules names the last version to follow. Of the deprecated flags, RulesOfV03 and RulesOfV04 do the same: they turn off
+// every version after that release. IgnoresPeerDisks turns off version 3 alone, and leaves the later ones on.
 func (c *Config) follows(rules uint32) bool {
 	switch {
 	case c.RulesOfV03 && rules >= rulesOfV04, c.RulesOfV04 && rules >= rulesOfV05:
@@ -141,8 +146,8 @@ func (c *Config) reportsWipedDiskAtOnce() bool { return c.follows(rulesOfV09) }
 // a restart forgets it.
 func (c *Config) storesWipedDisk() bool { return c.follows(rulesOfV09) }
 
-// hasApplyRounds reports whether a planned voter measures its state machine; see joining.go. Under earlier rules, a promotion
-// looks only at the learner's log.
+// hasApplyRounds reports whether a planned voter measures its state machine; see apply_rounds.go. Under earlier rules, a
+// promotion looks only at the learner's log.
 func (c *Config) hasApplyRounds() bool { return c.follows(rulesOfV09) }
 
 // Version 9.

@@ -14,8 +14,9 @@ package core
 //  3. The other voters may have one without it (othersCanCommit).
 //
 // The last two are hypothetical tallies, and each gives its own side the benefit of the doubt. Both speak of the next entry,
-// which is the first uncommitted entry of the leader's term. A voter declines if its responses say Unfit, as they do once its
-// disk has stalled. It is inactive if CheckQuorum does not count it.
+// which is the first uncommitted entry of the leader's term (and unrelated to Progress.Next). A voter is inactive if CheckQuorum
+// does not count it. It declines if its responses say Unfit, as they do once its disk has stalled. The leader cannot tell that
+// from the other reasons to decline, such as a new voter's lag in applying, and assumes the stall.
 //
 // # Example
 //
@@ -72,7 +73,10 @@ func (r *Raft) shouldYield() bool {
 // because the snapshot starts over under any leader.
 func (r *Raft) noteFailedSnapshot(id ReplicaID, out *Ready) {
 	next := r.log.at(r.nextToCommit())
-	if next == nil || !r.cfg.yieldsIfSnapshotCannotHelp() {
+	if !r.cfg.yieldsIfSnapshotCannotHelp() {
+		return
+	}
+	if next == nil {
 		return // everything is committed
 	}
 	if !r.voters().Has(id) {
@@ -154,14 +158,16 @@ func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
 		return false // entries are enough for the peer
 	}
 	if p.Stream.Size > 0 && p.Stream.Offset == p.Stream.Size {
-		return false // the peer has received a whole snapshot, and is installing it
+		// The peer has received a whole snapshot, and is installing it. Outside a snapshot transfer, p.Stream is zero.
+		return false
 	}
 
 	// The latest snapshot helps if it can be read, has data (a marker has none), and leaves no gap before those entries.
 	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= base
 
-	// A new snapshot must be at a later committed entry. A state machine that started ahead of the log, at the index r.ahead,
-	// can take none before that index is committed.
+	// The host can take a new snapshot only at a committed entry after the latest snapshot. r.ahead is normally zero. It is set
+	// if a persistent state machine has started with entries applied that the log did not have, and is the last of those. A
+	// snapshot of that state machine includes them, so none can be taken until that index is committed.
 	replaceable := r.log.commitIndex > r.snapshot.Index && r.log.commitIndex >= r.ahead
 	return !usable && !replaceable
 }

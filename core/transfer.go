@@ -41,7 +41,7 @@ const (
 	transferNone      transferCause = iota
 	transferRequested               // the host has sent InputTransfer
 	transferResigned                // the host has sent InputResign
-	transferRemoved                 // this leader is no longer a voter
+	transferRemoved                 // this leader has been removed, or demoted to a learner
 	transferStalled                 // this leader's disk has stalled; see disk.go
 	transferPreferred               // a voter of higher priority has caught up; see priority.go
 )
@@ -185,7 +185,7 @@ func (r *Raft) possibleTarget(id ReplicaID) bool {
 	case h.quiet:
 		return false // it has not responded for an election timeout
 	case h.declines:
-		return false // its latest response says Unfit; see mayTakeOver
+		return false // its latest response says Unfit: it fails mayTakeOver, or its state machine is still catching up
 	case h.wiped:
 		return false // it has lost its disk, and never campaigns again
 	case h.receivesSnapshot:
@@ -196,7 +196,7 @@ func (r *Raft) possibleTarget(id ReplicaID) bool {
 }
 
 // sendTimeoutNow asks the target to campaign, if it has stored the whole log. Until it has, each of its acknowledgements leads
-// here again.
+// here again. The target is still among a leader's peers, because the configuration does not change during a transfer.
 func (r *Raft) sendTimeoutNow(out *Ready) {
 	t := &r.transfer
 	if r.role != RoleLeader {
@@ -318,6 +318,9 @@ func (r *Raft) abortTransfer(out *Ready) {
 
 // endTransfer ends the transfer because the next leader is known, and answers its caller, if any. A resignation has succeeded
 // whichever replica leads, and a requested transfer only if the target does.
+//
+// followLeader calls it for a message from another leader, and becomeLeader if this replica is elected again. A new
+// leader therefore never starts with a transfer in progress.
 func (r *Raft) endTransfer(leader ReplicaID, out *Ready) {
 	t := r.transfer
 	r.transfer = transfer{}

@@ -1,0 +1,143 @@
+package core
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/quorum"
+)
+
+// What a new member reports while its state machine is behind.
+//
+// A membership change that adds a voter first adds it as a learner. The configuration keeps the remaining operations, the plan,
+// and the leader carries them out once the learner's log has caught up. The learner can delay that with the two flags of its
+// responses. Elsewhere Blocked means "I may soon stop taking entries", and Unfit "I cannot take over leadership". From a learner
+// whose promotion is planned, the leader reads them together (joining.go):
+//
+//	flags        meaning for the promotion
+//	Blocked      wait
+//	both         wait, unless the other voters can serve clients without me and I displace no healthy one
+//	Unfit, none  do not wait for me
+//
+// A learner that is behind chooses among these by its applyState (apply_rounds.go), and by what the plan does to the quorum:
+//
+//	                   applyMeasuring   applyLagging   applyNotGaining
+//	planSameQuorum     Blocked          both           Unfit
+//	planLargerQuorum   Blocked          Blocked        Unfit
+//	planNewMajority    Blocked          Blocked        Blocked
+//
+// A voter that is still behind after its promotion says both, in their ordinary meanings. applyFlags is this table. None of it
+// affects safety, and all of it needs Config.ExtendedResponses.
+//
+// # Example
+//
+// Replica 4 is to replace voter 3 of {1, 2, 3}, which is a planSameQuorum. It says Blocked for its first election timeout, and
+// then both until it has caught up. If its disk fills meanwhile, it says only Blocked.
+
+// planEffect says what the planned operations of a configuration do to its quorum.
+type planEffect uint8
+
+const (
+	// planSameQuorum: the voters that stay are enough for a quorum, which does not grow, as when two voters become three, or one
+	// of three is replaced.
+	planSameQuorum planEffect = iota
+	// planLargerQuorum: a quorum needs more voters than now, as when one voter becomes two, or three become four. The learner
+	// is then needed at once, or after fewer failures than the cluster tolerates now.
+	planLargerQuorum
+	// planNewMajority: the plan drops voters, and those that stay are no majority afterwards, as when a sole voter is replaced,
+	// or two of three.
+	planNewMajority
+)
+
+// effectOfPlan classifies the planned operations of c.
+func effectOfPlan(c *Configuration) planEffect {
+	present := len(c.Voters)
+	kept := present
+	added := 0
+	for _, op := range c.Planned {
+		if op.Kind == confchange.Promote {
+			added++
+		} else if c.Votes(op.ID) {
+			kept--
+		}
+	}
+
+	switch {
+	case kept < present && kept <= added:
+		return planNewMajority
+	case quorum.Majority(kept+added) > quorum.Majority(present):
+		return planLargerQuorum
+	default:
+		return planSameQuorum
+	}
+}
+
+// plansSameQuorum reports whether the plan is a planSameQuorum, and the rules for that case are in effect.
+func (r *Raft) plansSameQuorum() bool {
+	return r.measuresApply() && r.cfg.promotesLaggingLearners() && effectOfPlan(r.latestConfiguration()) == planSameQuorum
+}
+
+// responseFlags are the flags Blocked and Unfit of an AppendEntriesResponse.
+type responseFlags struct {
+	blocked, unfit bool
+}
+
+// applyFlags returns the flags that this replica's state machine calls for. Its disk may add to them; see Raft.blocked and
+// saysUnfit.
+func (r *Raft) applyFlags() responseFlags {
+	if !r.applyBehind() {
+		return responseFlags{}
+	}
+	if !r.awaitsPromotion() {
+		// A new voter. The next membership change must not rely on it. And a leader serves clients from its own state machine,
+		// so a transfer to this voter would stop all writes until it has caught up.
+		return responseFlags{blocked: true, unfit: r.cfg.promotesLaggingLearners()}
+	}
+
+	state := r.applyState()
+	switch {
+	case effectOfPlan(r.latestConfiguration()) == planNewMajority:
+		// No majority could serve clients without the new voters, so the change waits for as long as the load lasts.
+		return responseFlags{blocked: true}
+	case state == applyNotGaining:
+		// A load that saturates the state machines must not delay any other change forever.
+		return responseFlags{unfit: true}
+	case state == applyLagging && r.plansSameQuorum():
+		// The quorum would not need this replica, but its vote would help after a further failure. The leader decides, because
+		// only it knows the health of the voters.
+		return responseFlags{blocked: true, unfit: true}
+	default:
+		// While it is measuring, the wait is at most an election timeout, and spares a quick learner from being a blocked voter.
+		// If it lags under a planLargerQuorum, commits would come to depend on a replica that is far behind.
+		return responseFlags{blocked: true}
+	}
+}
+
+// saysUnfit returns the Unfit flag of a response. cannotLead is set if something other than the state machine, such as a slow
+// disk, keeps this replica from taking over leadership.
+func (r *Raft) saysUnfit(cannotLead bool) bool {
+	flags := r.applyFlags()
+	if r.awaitsPromotion() && r.plansSameQuorum() && r.blocked() {
+		// Adding Unfit to Blocked can get this learner promoted, so here only the table may add it, and a slow disk must not.
+		// A learner that its storage blocks, for example with a full disk or a restore, always waits.
+		return flags.unfit && !r.blockedByStorage()
+	}
+	return cannotLead || flags.unfit
+}
+
+// Joining reports whether this replica is new to its cluster and cannot serve reads promptly yet. It has not received the entry
+// that adds it, or it is a planned or new voter whose state machine is still catching up. A host should send clients to other
+// replicas meanwhile. A voter that does not gain on the leader is no longer joining, because that may never change.
+func (r *Raft) Joining() bool {
+	c := r.latestConfiguration()
+	if !c.Has(r.cfg.ID) {
+		return !c.Retired(r.cfg.ID)
+	}
+	if !r.measuresApply() || r.role == RoleLeader {
+		return false
+	}
+
+	state := r.applyState()
+	if r.awaitsPromotion() {
+		return state != applyCaughtUp
+	}
+	return r.cfg.promotesLaggingLearners() && (state == applyMeasuring || state == applyLagging)
+}
