@@ -153,26 +153,32 @@ func TestRebuiltReplicaIsOfferedWhenMoveReturns(t *testing.T) {
 	})
 }
 
-// The replacement of a dead voter is promoted during its replay, which takes 16 s here. A caller repeats Drain until it succeeds.
+// loseHostOfALongLog creates a group on the hosts 0 to 2, whose replay would take 16 s on host 3, and crashes host 0.
+func loseHostOfALongLog(w *world) (name string) {
+	w.configure = func(n *node, _ string, c *server.Config) error {
+		if n == w.nodes[3] {
+			c.Machine = slowCounter{c.Machine.(*counter)}
+		}
+		return nil
+	}
+	w.introduce()
+	name = w.create(1, 0, 1, 2)[0]
+	w.counts(w.nodes[1], name, 1)
+	w.lead(w.nodes[1], name)
+	for range 1600 {
+		w.add(w.nodes[1], name)
+	}
+	w.nodes[0].crash()
+	time.Sleep(2 * time.Second)
+	return name
+}
+
+// The replacement of a dead voter is promoted during its replay. A caller repeats Drain until it succeeds.
 func TestTargetIsOfferedWhenDrainOfADeadHostReturns(t *testing.T) {
 	for _, timeout := range []time.Duration{time.Minute, 3 * time.Second} {
 		simulate(t, 4, func(w *world) {
 			source, voter, target := w.nodes[0], w.nodes[1], w.nodes[3]
-			w.configure = func(n *node, _ string, c *server.Config) error {
-				if n == target {
-					c.Machine = slowCounter{c.Machine.(*counter)}
-				}
-				return nil
-			}
-			w.introduce()
-			name := w.create(1, 0, 1, 2)[0]
-			w.counts(voter, name, 1)
-			w.lead(voter, name)
-			for range 1600 {
-				w.add(voter, name)
-			}
-			source.crash()
-			time.Sleep(2 * time.Second)
+			name := loseHostOfALongLog(w)
 
 			var err error
 			for range 20 {
@@ -186,6 +192,33 @@ func TestTargetIsOfferedWhenDrainOfADeadHostReturns(t *testing.T) {
 			w.must(err)
 		})
 	}
+}
+
+func TestDrainFailsIfItsTargetDiesDuringTheReplay(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		source, voter, target := w.nodes[0], w.nodes[1], w.nodes[3]
+		loseHostOfALongLog(w)
+
+		done := make(chan error, 1)
+		ctx := w.within(time.Minute)
+		go func() { done <- voter.Drain(ctx, source.address, target.address) }()
+		time.Sleep(8 * time.Second)
+		target.crash()
+		w.mentions(<-done, "its new voter")
+	})
+}
+
+func TestDrainDoesNotWaitForAReplayOnAnotherHost(t *testing.T) {
+	simulate(t, 6, func(w *world) {
+		source, voter, target := w.nodes[0], w.nodes[1], w.nodes[3]
+		name := loseHostOfALongLog(w)
+		w.nodes[4].crash()
+		time.Sleep(2 * time.Second)
+		if voter.Move(w.within(4*time.Second), name, source.address, target.address) == nil {
+			w.Fatal("the move has not waited for the replay")
+		}
+		w.must(voter.Drain(w.within(8*time.Second), w.nodes[4].address, w.nodes[5].address))
+	})
 }
 
 // The target, and the catalog of any host, may learn of the promotion only after the move.
