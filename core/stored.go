@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 )
 
@@ -204,10 +205,16 @@ func (r *Raft) dropFromMemory(to Index) {
 
 // compactTo takes steps 1 and 2 together: it drops the entries up to the index to from memory, and lets storage drop those that
 // the snapshot covers. Any of them that is still in memory must be applied, and covered by the snapshot.
-//
-// It lacks the guard of handleEvict. If Input.Persisted in the same input has made a leader send entries up to the index to, they
-// are cleared in that message too. Package replica avoids this, because it sends Persisted only in an input of its own.
 func (r *Raft) compactTo(to Index, out *Ready) {
+	// Input.Persisted may have made a leader send appends earlier in this step; see handleEvict. Unlike an eviction, a compaction
+	// is not requested again, so those appends get copies of the entries that are about to be cleared.
+	for i := range out.Messages {
+		a := &out.Messages[i].AppendEntries
+		if len(a.Entries) > 0 && a.Entries[0].Index <= to {
+			a.Entries = slices.Clone(a.Entries)
+		}
+	}
+
 	compacted := r.log.base.Index // without Config.Fetches, storage and memory begin at the same entry
 	if r.cfg.Fetches {
 		compacted = r.stored.compacted

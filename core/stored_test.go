@@ -1,0 +1,53 @@
+package core
+
+import "testing"
+
+// Step handles Input.Persisted first, which can make a leader send entries that the same input then compacts.
+func TestCompactionSparesTheMessagesOfItsStep(t *testing.T) {
+	d := newSlowDisks(t, 3, func(ReplicaID) int { return 0 })
+	d.begin()
+	d.pass(5)
+	l := d.leader()
+	r := d.replicas[l]
+	for i := range 10 {
+		d.propose(l, uint64(i+1))
+		d.pass(1)
+	}
+	d.pass(5)
+	r.cfg.Limits.TrailingBytes = 0
+	last := r.log.at(r.log.appliedIndex - 1)
+	snapshot := Snapshot{EntryID: last.EntryID, Digest: last.Digest, Time: last.Time, Size: 1,
+		Configuration: *r.configurationAt(last.Index)}
+
+	// A read waits for the first commit of the term, and that waits only for the leader's disk. The read's round of heartbeats
+	// will bring a probe with entries to the other peer, which is busy and lacks some of what the snapshot covers.
+	d.propose(l, 99)
+	r.lead.termStart = r.log.lastIndex()
+	r.peer(l%3+1).Accepted(r.log.lastIndex(), r.lead.ticks)
+	busy := r.peer((l+1)%3 + 1)
+	busy.Match = snapshot.Index - 3
+	busy.BecomeProbe(busy.Match + 1)
+	busy.Busy = true
+	var out Ready
+	if err := r.Raft.Step(&Input{Kind: InputRead, Tag: 7}, &out); err != nil {
+		t.Fatal(err)
+	}
+
+	persisted := Persisted{Log: r.log.mark(), Term: r.term, Vote: r.vote}
+	if err := r.Raft.Step(&Input{Kind: InputSnapshotTaken, Snapshot: snapshot, Persisted: persisted}, &out); err != nil {
+		t.Fatal(err)
+	}
+	sentCompacted := false
+	for _, m := range out.Messages {
+		a := &m.AppendEntries
+		for i, e := range a.Entries {
+			sentCompacted = sentCompacted || a.Prev.Index < r.log.base.Index
+			if want := a.Prev.Index + Index(i+1); e.Index != want {
+				t.Errorf("the append to replica %d has entry %d in place of %d", m.To, e.Index, want)
+			}
+		}
+	}
+	if !sentCompacted {
+		t.Error("the step has sent no compacted entry")
+	}
+}
