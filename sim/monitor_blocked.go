@@ -11,7 +11,8 @@ import (
 )
 
 // This file checks that a membership change does not make a working quorum depend on a blocked replica. That is one half
-// of PropertyAbleQuorum, and monitor_promotions.go has the other.
+// of PropertyAbleQuorum, and monitor_promotions.go has the other. Rule 1 below concerns the truth of a response, so it is
+// reported as check.PropertyTrueMessages.
 //
 // A replica is blocked while it may soon stop taking entries, because its disk is full, or because its state machine has a
 // snapshot to restore or a long log to replay. It reports that with the flag Blocked in its responses to appends. If a quorum

@@ -24,8 +24,8 @@ func (h *host) fail(p check.Property, format string, args ...any) {
 	h.w.failAt(Safety, h.index, p, fmt.Sprintf(format, args...))
 }
 
-// electionTicksMin returns the shortest minimum election timeout that a replica can have in this run. If the scenario has a
-// Settings.ElectionTicks, the cluster alternates between that and the initial ElectionTicks, and it is never the longer one.
+// electionTicksMin returns the shortest minimum election timeout that a replica can have in this run. A scenario may give a
+// second value, Settings.ElectionTicks, which is at most the initial ElectionTicks. The cluster then alternates between the two.
 func (h *host) electionTicksMin() uint64 {
 	return uint64(cmp.Or(h.w.scenario.Settings.ElectionTicks, h.w.scenario.ElectionTicks))
 }
@@ -33,9 +33,12 @@ func (h *host) electionTicksMin() uint64 {
 // diskIdle reports whether the replica knows all its writes to be durable.
 func (h *host) diskIdle() bool { return h.writes.reported == h.writes.submitted }
 
-// hasDamagedDisk reports whether the disk has ever lost durable data: it was corrupted (torn), or it was wiped or rolled back
-// (lost). A leader may ignore a response from such a replica, because that may acknowledge entries that are gone.
-func (h *host) hasDamagedDisk() bool { return h.torn || h.lost }
+// hasDamagedDisk reports whether the disk has ever lost durable data. A leader may ignore a response from such a replica,
+// because that may acknowledge entries that are gone.
+func (h *host) hasDamagedDisk() bool {
+	corrupted, wipedOrRolledBack := h.torn, h.lost
+	return corrupted || wipedOrRolledBack
+}
 
 // latestSnapshotUnreadable reports whether the replica has failed to read its latest snapshot, and has not replaced it yet.
 func (h *host) latestSnapshotUnreadable() bool {
@@ -53,10 +56,11 @@ func (h *host) mayLackSnapshot() bool {
 	return h.latestSnapshotUnreadable() || h.replica.Core().Status().Commit < h.replica.Ahead()
 }
 
-// reportsFailedInstall reports whether a says that its sender had a whole snapshot, could not store it, and has dropped it. The
-// outcome of an installation responds to no chunk, so it echoes no send time, and a failed one acknowledges no entry. The
-// rejection of a chunk from an earlier term looks the same, but names no snapshot.
-func reportsFailedInstall(a *core.InstallSnapshotResponse) bool { return a.Sent == 0 && a.Match == 0 }
+// mayReportFailedInstall reports whether a echoes no send time and acknowledges no entry. Two responses look like that:
+//
+//   - The report that a replica had a whole snapshot, could not store it, and has dropped it. That responds to no chunk.
+//   - The rejection of a chunk from an earlier term. That names no snapshot, so a caller can exclude it by testing a.Snapshot.
+func mayReportFailedInstall(a *core.InstallSnapshotResponse) bool { return a.Sent == 0 && a.Match == 0 }
 
 // peer returns this leader's view of a peer. Its ID is zero if there is no such peer, or if the replica does not lead.
 func (h *host) peer(id core.ReplicaID) (found progress.Progress) {

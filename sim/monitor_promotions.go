@@ -12,18 +12,20 @@ import (
 // monitor_blocked.go has the other. A new voter that cannot store entries stalls commits, and one that has not applied its
 // log serves no client. Both troubles are temporary, so no other check would notice.
 //
-// A promotion takes two configurations. The first, the plan, lists the promotion together with any voters that are to be
-// dropped for it. The leader appends the second, in which the learner votes. By then, two conditions must hold:
+// A promotion takes two configurations. The first, which this file calls the plan, lists the promotion together with any
+// voters that are to be dropped for it. The leader appends the second, in which the learner votes. By then, two conditions
+// must hold:
 //
-//	storage         The learner has received an append that reaches the plan's index, at a time when its disk was not full
-//	                and it had no snapshot to restore.
+//	storage         The learner has received an append that ends at or after the plan's index, at a time when its disk was not
+//	                full and it had no snapshot to restore.
 //	state machine   The learner has applied the log up to the plan's index.
 //
 // The condition on the state machine has two exceptions:
 //
 //  1. The promotion only adds fault tolerance: the size of a majority does not grow, and the plan drops no voter that is alive.
 //     To wait would leave the cluster exposed to a failure that it could survive (onlyAddsTolerance).
-//  2. The learner has stopped waiting for its state machine, as it must under a load that it cannot catch up with (noteSent).
+//  2. The learner has stopped waiting for its state machine, as it must under a load that it cannot catch up with. The
+//     monitor asks for evidence of such a load only if the plan drops a voter (noteSent).
 //
 // For example, entry 100 plans the promotion of learner 4. That has stored all 100 entries on a disk with free space, but has
 // applied only 40, and has not stopped waiting.
@@ -44,8 +46,8 @@ import (
 // A learnerRecord is the evidence that one replica is ready for its promotion. It outlives the replica's processes, because
 // a leader may act on a response from before a restart.
 type learnerRecord struct {
-	// offeredUnblocked is the highest index that an append has reached, of those that arrived while the replica was not
-	// blocked by its storage. A heartbeat reaches the index that it follows.
+	// offeredUnblocked is the highest index at which an append has ended, of those that arrived while the replica was not
+	// blocked by its storage. A heartbeat ends at its previous index.
 	offeredUnblocked core.Index
 	// applied is the highest index that the replica had applied when it handled an append.
 	applied core.Index
@@ -59,9 +61,10 @@ type learnerRecord struct {
 // promotionCheck collects the evidence about one process while that is a learner, and judges it while it is the leader.
 //
 // Later configurations repeat a plan until it is carried out, so a plan can have several indexes. A lower index demands less.
-// To avoid false alarms, each condition uses the lowest that the replica which enforces it can have seen:
+// To avoid false alarms, each condition uses the lowest that the replica which tests it can have seen. The learner tests its
+// own state machine, and sends the result as a flag; the leader decides only whether exception 1 overrides that flag.
 //
-//	condition       enforced by   index
+//	condition       tested by     index
 //	storage         the leader    firstPlanSeenHere
 //	state machine   the learner   learnerRecord.firstPlanInCluster
 //
@@ -121,8 +124,16 @@ func (pc *promotionCheck) afterAppend() {
 }
 
 // noteSent is called for each message that the replica sends, and records the evidence for exception 2. A response to an append
-// has two flags: Blocked asks the leader to delay the promotion, and Unfit says that the replica should not be made leader. So
-// a lagging learner that has stopped waiting says Unfit without Blocked.
+// has two flags: Blocked asks the leader to delay the promotion, and Unfit says that the replica should not be made leader.
+//
+//	the learner                               says
+//	knows no plan for its promotion           Unfit, because it may not campaign until it knows one
+//	has a plan, and waits to apply its log    Blocked, with or without Unfit
+//	has a plan, and has stopped waiting       Unfit alone
+//	has a plan, and has caught up             neither, or Unfit alone if, for example, its disk is slow
+//
+// So the monitor takes Unfit alone, with a plan, to mean that the learner has stopped waiting. The last row can look the same,
+// which makes the check more lenient, and causes no false alarm.
 func (pc *promotionCheck) noteSent(m *core.Message) {
 	h, own := pc.host, &pc.learners[pc.host.index]
 	saysItStopped := m.AppendEntriesResponse.Unfit && !m.AppendEntriesResponse.Blocked
@@ -133,7 +144,7 @@ func (pc *promotionCheck) noteSent(m *core.Message) {
 	raft := h.replica.Core()
 	c := raft.Configuration()
 	if !spec.Promotes(&c, h.id) {
-		return // without a plan, Unfit means only that the replica cannot campaign
+		return // the first row
 	}
 	if len(droppedVoters(&c)) == 0 {
 		own.stoppedWaiting = true // the promotion displaces no voter, so the monitor asks for no reason

@@ -13,8 +13,8 @@ import (
 //
 //	stage         the read waits for                            bound   checked by
 //	unconfirmed   at a follower, the leader's read index        2 T     checkLeaderWait
-//	              at a leader, a quorum's heartbeat responses   none    the check that a leader without a quorum steps down
-//	confirmed     that index, and its turn to be queried        2 T     checkMachineWait
+//	              at a leader, a quorum's heartbeat responses   none    package check: a leader without a quorum steps down
+//	confirmed     the log to be applied, and earlier queries    2 T     checkMachineWait
 //	querying      the state machine to run its query            none    nothing: the replica cannot take a query back
 //
 // 2 T is the longest election timeout, and the time after which the replica promises to refuse the read with RefusedTimeout.
@@ -22,6 +22,8 @@ import (
 // flight waits for that, and then for its own. The second bound is not checked while the host declares that the state machine
 // makes progress. Neither is checked behind a layer, which is user code between the host and the replica (Options.Host),
 // because that may hold a refusal back.
+//
+// mayTimeOut, at the end of the file, is the opposite bound: no read is refused for a timeout too early.
 //
 // The monitor does not see which read is in which stage. It counts the reads of each stage, and keeps one timer for each
 // bound. The invariant is that a timer never starts before the wait that the replica is timing. When in doubt the monitor
@@ -67,6 +69,9 @@ type readWaitCheck struct {
 //	a response settles reads after an overlap   may be a later one         restarts    noteResponse
 //	the term has changed                        may be new, and unsent     restarts    beforeTicks
 //	no read is unconfirmed                      does not exist             restarts    checkLeaderWait
+//
+// The first row does not apply to a read that arrives while all the others are confirmed. But those set checkDue, so the last row
+// has restarted the timer at the latest tick, unless a read was unconfirmed then. In any case, the read's request restarts it.
 type leaderWait struct {
 	since      uint64
 	request    core.ReadID // the latest request that was sent
@@ -74,8 +79,9 @@ type leaderWait struct {
 	overlapped bool        // the host has called OverlapReads in this process
 }
 
-// machineWait is the timer for confirmed reads. They leave that stage in the order in which they have entered it. So if the
-// stage has been occupied since a tick, and no read has left it, the first one has waited since that tick.
+// machineWait is the timer for confirmed reads, which wait for entries to arrive and be applied, and for earlier queries.
+// They leave that stage in the order in which they have entered it. So if the stage has been occupied since a tick, and no
+// read has left it, the first one has waited since that tick.
 type machineWait struct {
 	running bool
 	since   uint64
@@ -124,7 +130,7 @@ func (rc *readWaitCheck) noteResponse(unconfirmedBefore int) {
 }
 
 // noteTask is called for each task that the replica gives to its state machine. Only one TaskQuery is outstanding at a
-// time, so that holds all the reads of the last stage.
+// time, so that holds all the reads of the last stage. A barrier, which is a read without a query, passes through it too.
 func (rc *readWaitCheck) noteTask(t *replica.Task) {
 	if t.Kind == replica.TaskQuery {
 		rc.querying = t.Queries()
@@ -200,7 +206,8 @@ func (rc *readWaitCheck) checkMachineWait(status *core.Status) {
 	}
 
 	if rc.machineFit {
-		// The host has said that the state machine makes progress, so no other replica would serve the read sooner.
+		// The host has said that the state machine makes progress. The replica then lets confirmed reads wait, and the monitor
+		// does not ask whether they wait for the state machine or for entries.
 		h.w.excuse(exempt.ReadBehindFitMachine)
 		return
 	}

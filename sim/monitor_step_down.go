@@ -61,7 +61,7 @@ type peerResponses struct {
 func (sc *stepDownCheck) afterMessage(m *core.Message, before *core.SoftState) {
 	switch m.Kind {
 	case core.KindInstallSnapshotResponse:
-		if reportsFailedInstall(&m.InstallSnapshotResponse) {
+		if mayReportFailedInstall(&m.InstallSnapshotResponse) {
 			sc.snapshotFailure = tickAt(sc.host.clock.Delivered)
 		}
 
@@ -156,7 +156,7 @@ func (sc *stepDownCheck) mightServeAnotherLeader(id core.ReplicaID) bool {
 	case id == sc.host.id:
 		return false
 	case !sc.inContact(id):
-		return true // it may be healthy, and cut off only from this leader
+		return true // it may be healthy, and cut off only from this leader; a wiped voter gets the same benefit of the doubt
 	case acknowledged > sc.commit:
 		return true // it has stored an entry that is not committed, so its disk is not what holds up the commit
 	case acknowledged < sc.commit:

@@ -51,8 +51,11 @@ type leaderTurn struct {
 	snapshot    core.Index // the index of its latest snapshot
 	firstStored core.Index // the first entry that it can send; a peer that needs an earlier one needs a snapshot
 
-	// mayKeepOlder is set if the leader may still keep a snapshot older than its latest. It does while a peer receives that, and
-	// may take until its next tick to release it afterwards.
+	// mayKeepOlder is set if a peer was receiving a snapshot older than the latest at the end of this turn, or of an earlier turn in
+	// the same tick. The leader keeps such a snapshot, which limits what else it can keep; see displacedByNewSnapshot.
+	//
+	// Only this turn matters under the current rules, by which a leader releases a snapshot that has no receiver before it
+	// adopts a new one. Counting the earlier turns is a tolerance, which makes the check weaker for the rest of that tick.
 	mayKeepOlder bool
 }
 
@@ -151,7 +154,7 @@ func (st *snapshotTransferCheck) afterTurn(term core.Term) {
 
 	turn := leaderTurn{tick: st.host.clock.Delivered, snapshot: status.Snapshot.Index, firstStored: raft.FirstStored()}
 	if turn.tick == st.previous.tick {
-		turn.mayKeepOlder = st.previous.mayKeepOlder // no tick has made the leader release it
+		turn.mayKeepOlder = st.previous.mayKeepOlder
 	}
 
 	raft.Peers(func(p *progress.Progress) {
@@ -174,8 +177,8 @@ func (st *snapshotTransferCheck) afterTurn(term core.Term) {
 	st.previous = turn
 }
 
-// longestSilence returns for how many ticks a peer had been silent when this turn began. A turn delivers its ticks first, so
-// the leader may have acted on that silence even if a response has ended it later in the turn.
+// longestSilence returns for how many ticks a peer had been silent once this turn's ticks were delivered. They come first in a
+// turn, so the leader may have acted on that silence even if a response has ended it later in the turn.
 func (st *snapshotTransferCheck) longestSilence(peer core.ReplicaID, turn *leaderTurn) uint64 {
 	return st.peers[peer-1].silentTicks + (turn.tick - st.previous.tick)
 }
@@ -213,7 +216,7 @@ func (st *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *le
 
 	case p.Match >= min(turn.firstStored, st.previous.firstStored)-1:
 		// The peer can continue with entries. The previous turn's value counts too, because the read of those entries may have
-		// failed later in this turn.
+		// failed later in this turn. Both are at least 1: there was a previous turn in this term, because it left a transfer.
 
 	case p.Lost || p.Boot != ended.boot:
 		// The leader has learned that the peer's disk was wiped or that it has restarted, so the chunks that it had are gone.

@@ -10,19 +10,21 @@ import (
 // monitor_streams.go checks when a transfer begins and ends.
 //
 // The leader sends a snapshot in chunks, either one at a time or a window of several. The peer accepts them only in order. Its
-// response to each says how many bytes it holds (Received), and echoes the tick at which that chunk was sent (Sent). If a
-// response is overdue, the leader rewinds: it sends only the chunk at the first unacknowledged byte. Once all bytes are
-// acknowledged, that chunk is empty, and only asks whether the peer has installed the snapshot.
+// response to each says how many bytes it holds (Received), and echoes the tick at which that chunk was sent (Sent). Once it has
+// them all, it installs the snapshot, and reports the outcome in one more response, which echoes no tick.
 //
-// After the first chunk, the leader sends others only when the peer responds, to a chunk or to a heartbeat. So it must act at
-// once, while it handles that response:
+// To rewind is to go back and send only the chunk at the first byte that the peer lacks. The leader does so after a timeout, and
+// when the peer has discarded bytes. If the peer lacks no byte, that chunk is empty, and only asks for the outcome.
+//
+// After the first chunk, the leader sends others only when the peer responds, to a chunk or to a heartbeat. Even an expired
+// timeout takes effect only at the next response. So the leader must act at once, while it handles that:
 //
 //	the response shows that          the leader must                               checked by
 //	the peer is alive                count it, as it would that to a heartbeat     checkCounted
 //	no snapshot is needed any more   end the transfer, and send entries            checkEntriesResume
 //	the peer holds more bytes        have the next bytes in flight                 checkAdvances
-//	the peer has discarded bytes     rewind to the first byte that the peer lacks  checkRewinds
-//	nothing new                      retransmit, if its timeout has expired        checkRetransmits
+//	the peer has discarded bytes     rewind                                        checkDiscardHonored
+//	nothing new                      rewind, if its timeout has expired            checkRetransmits
 //
 // checkChunkSent adds that every chunk is as large as allowed. Together these bound the time of a transfer: one round trip for
 // each chunk, plus one timeout for each dropped message. Package check has the opposite bound, on needless retransmissions.
@@ -54,7 +56,7 @@ type chunkCheck struct {
 	lastChunk []sentChunk // by replica ID - 1
 }
 
-// sentChunk is the chunk that a leader has sent last to one peer.
+// sentChunk is the chunk that a leader has sent most recently to one peer. This file calls that the last chunk.
 type sentChunk struct {
 	snapshot    core.EntryID
 	offset, end uint64 // it has the bytes from offset up to, but excluding, end
@@ -147,7 +149,7 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 		return
 	}
 	if m.Kind == core.KindInstallSnapshotResponse {
-		cc.checkCounted(m, &after)
+		cc.checkCounted(m, &after) // even if the peer has restarted, because all that it acknowledges is durable
 	}
 
 	if before.State != progress.Snapshot || after.Boot != before.Boot {
@@ -176,7 +178,7 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 	case reportsBytes && a.Received > stream.Offset:
 		cc.checkAdvances(m, stream, last)
 	case reportsBytes && showsDiscardedBytes(a, stream):
-		cc.checkRewinds(m, stream, last)
+		cc.checkDiscardHonored(m, stream, last)
 	default:
 		cc.checkRetransmits(m, stream, last)
 	}
@@ -188,7 +190,8 @@ func isSending(p *progress.Progress, stream *progress.Stream) bool {
 }
 
 // checkCounted checks that the leader has taken from the response to a chunk all that it takes from that to an append: the
-// contact, the match index, the round that confirms reads, and the time from which a lease runs.
+// contact (QuietTicks), the match index, the heartbeat round that confirms reads (Round), and the send time from which a lease
+// runs (LeaseFrom).
 func (cc *chunkCheck) checkCounted(m *core.Message, after *progress.Progress) {
 	a := &m.InstallSnapshotResponse
 	if after.QuietTicks != 0 || after.Match < a.Match || after.Round < a.Round || after.LeaseFrom < a.Sent {
@@ -225,10 +228,10 @@ func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, la
 		return // nothing is left to send, and the peer is installing the snapshot
 	}
 
-	// There is a window if the limits allow two chunks in flight, or if it was opened before the limits were lowered.
+	// The leader may use a window if the limits allow two chunks in flight, or if it has opened one before the limits were lowered.
 	limits := cc.host.replica.Core().Settings().Limits
-	hasWindow := limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes) || stream.Window > 0
-	if hasWindow && last.end > received {
+	mayHaveWindow := limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes) || stream.Window > 0
+	if mayHaveWindow && last.end > received {
 		// Later bytes are in flight, sent now or earlier. Progress restarts the timeout and its backoff.
 		last.timerStart = cc.host.clock.Delivered
 		last.resends = 0
@@ -247,23 +250,26 @@ func showsDiscardedBytes(a *core.InstallSnapshotResponse, stream *progress.Strea
 		return true // a peer that holds nothing accepts only the first chunk
 	}
 
-	// Any other low count may be a late response that newer ones have overtaken. It counts only once a timeout has expired,
-	// and if it answers a chunk that was sent no earlier than the latest rewind.
+	// Any other low count may be a late response that newer ones have overtaken. But once a timeout has expired, the leader has
+	// rewound, when it knew of no more bytes than Offset. A response to that chunk, or a later one, is newer than that knowledge.
 	return stream.Repeats > 0 && a.Sent >= stream.RewoundAt
 }
 
-// checkRewinds checks that the leader continues from what the peer still holds, because that discards every later chunk.
-func (cc *chunkCheck) checkRewinds(m *core.Message, stream *progress.Stream, last *sentChunk) {
-	// The leader may ignore the report of a failed installation if it has already rewound in this tick. Otherwise a duplicated
-	// chunk would multiply for as long as the peer's disk is full. RewoundAt is not on the host's clock, so the monitor tests two
-	// consequences of such a rewind: one is recorded, and its chunk has restarted the timer in this tick. Progress restarts the
-	// timer too, so this can excuse too much, but never too little.
-	mayHaveRewoundInThisTick := stream.RewoundAt != 0 && last.timerStart == cc.host.clock.Delivered
-	ignoresFailure := reportsFailedInstall(&m.InstallSnapshotResponse) && !last.sentAtOnce
-	if ignoresFailure && mayHaveRewoundInThisTick {
+// checkDiscardHonored checks that the leader continues from what the peer still holds, because that discards every later chunk.
+func (cc *chunkCheck) checkDiscardHonored(m *core.Message, stream *progress.Stream, last *sentChunk) {
+	// The leader rewinds for failed installations at most once in a tick. Otherwise a duplicated chunk would multiply for as long
+	// as the peer's disk is full. So it may ignore such a report if it has rewound in this tick already.
+	ignoresFailure := mayReportFailedInstall(&m.InstallSnapshotResponse) && !last.sentAtOnce
+	if ignoresFailure && cc.mayHaveRewoundInThisTick(stream, last) {
 		return
 	}
 	cc.checkNextChunkSent(m, stream, last)
+}
+
+// mayHaveRewoundInThisTick is true if the leader has recorded a rewind in this tick, and sometimes if it has not. RewoundAt is not
+// on the host's clock, so it shows only that there was a rewind. The chunk of one in this tick has also restarted the timer.
+func (cc *chunkCheck) mayHaveRewoundInThisTick(stream *progress.Stream, last *sentChunk) bool {
+	return stream.RewoundAt != 0 && last.timerStart == cc.host.clock.Delivered
 }
 
 // checkNextChunkSent checks that the leader has reacted to m with the chunk that begins where the peer's bytes end. It
@@ -295,12 +301,15 @@ const chunkDoublings = 5
 // promise in docs/reference/promises.md: two round trips, plus a backoff. The backoff begins at 2 heartbeat intervals, and
 // doubles with each timeout up to 64 intervals, so that a peer with a slow disk does not get the same bytes again and again.
 func (cc *chunkCheck) timeoutMax(stream *progress.Stream, last *sentChunk) uint64 {
-	// With the chunks at 300, 400 and 500 in flight, the first timeout sends 300. That is not the last chunk, so resends stays
-	// zero, and one doubling must be added. Either of two signs shows that this may have happened:
+	// Each timeout doubles the backoff, and sends the chunk at the first byte that the peer lacks. resends counts it if that chunk
+	// begins where the one before it did. So it can miss the first timeout, if that moves the offset. In the first example, the
+	// chunks at 300, 400 and 500 are in flight. In the second, the chunk size has changed, and the last one is from 300 to 599.
 	//
-	//	offsetFell   is needed if the limits no longer allow a window, because the leader then does not record the rewind.
-	//	RewoundAt    is needed if the peer's bytes end within the last chunk, as they can after a change of the chunk size,
-	//	             because the offset then rises.
+	//	the peer holds   the offset goes    the sign of that timeout
+	//	300 bytes        from 500 to 300    offsetFell; RewoundAt too, unless the limits no longer allow a window
+	//	400 bytes        from 300 to 400    RewoundAt
+	//
+	// Either sign adds one doubling. It may also stem from an earlier rewind, which only makes the bound more lenient.
 	doublings := last.resends
 	if last.offsetFell || stream.RewoundAt != 0 {
 		doublings++

@@ -33,8 +33,8 @@ import (
 // (1) Both say why the replica cannot start an election, and a process makes at most one report of either kind.
 // (2) These never enter the list below. checkPeerDisksReported compares the leader's records with the reports that it has made.
 //
-// This file has the list of required reports, and the rules for members. Those for transfers are in events_transfers.go,
-// and those for disks in events_disks.go.
+// This file has the list of required reports, and the rules for members, MembersUnknown and a replica's own EntriesMissing.
+// Those for transfers are in events_transfers.go, and the others for disks in events_disks.go.
 //
 // For example, entry 12 removes replica 3, and the commit index of replica 1 moves from 10 to 12. The checker sees that,
 // and adds "Removed 3" to the list of replica 1. The replica's report takes it off the list. If it is still there when the

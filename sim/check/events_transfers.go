@@ -9,7 +9,8 @@ import (
 // This file checks a replica's reports (core.Event) about transfers of leadership, as part of PropertyTrueEvents. An
 // operator must be able to tell from them why leadership has moved, or has failed to move:
 //
-//   - EventTransfer says that the leader has begun a transfer that its host did not request.
+//   - EventTransfer says that the leader has begun a transfer by itself. If the checker cannot tell whether the host has asked
+//     for the transfer (mayTransferForHost), it allows the report but does not require it.
 //   - EventTransferAborted says that a transfer, requested or not, was given up.
 //
 // The checker sees transfers in Status.Successor, which is the target of the current one, or zero. A report is required
@@ -22,13 +23,10 @@ import (
 //	3 → 3      leads the same term                               TransferAborted 3, which then requires Transfer 3
 //
 // In the third row, the transfer may have succeeded or failed. In the last row, the leader may have given up a transfer and
-// begun another to the same target between two observations of its status. Only its reports reveal that, in three steps:
-//
-//  1. It reports TransferAborted 3 while Successor is 3. checkAbortReport allows that, and noteAbortReport sets begunAgain.
-//  2. At the next observation, requireTransferReports finds begunAgain set, and requires Transfer 3.
-//  3. Later in that observation, the checker records the new transfer and clears begunAgain. Until then, another abort is false.
-//
-// begunAgain is a field of r.transfer, the checker's record of the transfer in progress.
+// begun another to the same target between two observations of its status. Only its reports reveal that. So noteAbortReport
+// sets the flag r.transfer.begunAgain, and the checker's next observation of the status treats the transfer as new: it requires
+// Transfer 3 (requireTransferReports), and then clears the flag (observeTransfer). The status is observed before each report
+// is judged, so every abort of this kind requires its own Transfer.
 //
 // The reports also show how often a leader begins a transfer, so checkPriorityBackoff is here too.
 
@@ -67,8 +65,8 @@ func (c *Checker) requireTransferReports(i int, st *core.Status) {
 	}
 }
 
-// mayTransferForHost reports whether a transfer that replica i begins now may be its host's wish: the replica is receiving
-// a request, or was asked to resign at any time since it started.
+// mayTransferForHost returns true if a transfer that replica i begins now may be its host's wish: the replica is receiving
+// a request for one, or was asked to resign at any time since it started.
 func (c *Checker) mayTransferForHost(i int) bool {
 	r := &c.replicas[i]
 	return r.request.active || r.resignation.requested
@@ -96,7 +94,7 @@ func (c *Checker) checkAbortReport(i int, e core.Event) *violation {
 		return nil
 	}
 	// The status still names that target, so the leader claims to have begun another transfer to it.
-	if r.st.Successor == e.Replica && !r.transfer.begunAgain {
+	if r.st.Successor == e.Replica {
 		return nil
 	}
 	return c.reportWithoutCause(i, e)
@@ -130,8 +128,11 @@ const (
 func (c *Checker) checkPriorityBackoff(i int, target core.ReplicaID) *violation {
 	r, conf := &c.replicas[i], c.configuration(i)
 
-	// A leader whose disk has stalled, or that is no longer a voter, must give up leadership without any wait.
-	if r.reports.stall.reported || !spec.Votes(conf, r.id) {
+	// The report names no reason, so the checker finds it by elimination. A leader reports a transfer for one of three: its disk
+	// has stalled, it is no longer a voter, or the target has a higher priority. The first two allow no wait. A transfer for the
+	// host is not reported, so one that the checker has only allowed counts here too.
+	ownDiskStalled := r.reports.stall.reported // it has reported that; see events_disks.go
+	if ownDiskStalled || !spec.Votes(conf, r.id) {
 		return nil
 	}
 	// Priority is not the reason for this transfer.

@@ -90,6 +90,7 @@ func (c *Checker) observe(i int) *violation {
 		c.coverage.observed(c, i, current)
 	}
 
+	// The steps above compare with the previous observation, so it is replaced last. commits.go reads observedConfiguration.
 	r.observedConfiguration = r.configurations[len(r.configurations)-1] // the last in its log
 	r.st = *current
 	return nil

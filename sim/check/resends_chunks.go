@@ -21,7 +21,7 @@ import (
 //	reason     the resend begins      evidence
 //	restart    anywhere               The leader has learned of a new process of the peer since the previous chunk.
 //	discarded  before inflightFrom    A response has just asked for this offset, and is credible; see checkRewind.
-//	gap        at or after it         A response has just asked for this offset, while more than one chunk was in flight.
+//	gap        at or after it         A response has just asked for this offset, while the bytes in flight exceeded one chunk.
 //	overdue    at or after it         The wait since the previous chunk has passed; see chunkWaitTicks.
 //
 // For example, let chunks have 40 bytes, and let the heartbeat interval be 3 ticks:

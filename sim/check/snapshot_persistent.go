@@ -20,7 +20,8 @@ import (
 //
 // But with replica.Options.SnapshotData, it takes no markers, and has one count and one delay like any other replica. The checker
 // does not know that option. It keeps one count for both kinds, and only the delay of the last failure. The invariant is that
-// each function below excuses one difference between that model and the replica, and nothing for other state machines.
+// the functions below excuse at least the differences between that model and the replica, and nothing for other state
+// machines. They excuse more: any snapshot with data once the process has led, and with SnapshotData any missing retry.
 //
 // For example, let the election timeout be 10 ticks. Without the exemptions, each of the last four rows would be a violation:
 //

@@ -9,7 +9,8 @@ import (
 // and waits for it. In an idle cluster, no new entry would remind a replica that has put the request off, so the host would wait
 // forever. A replica.SnapshotRequest has three fields:
 //
-//	Index   A snapshot meets the request only if it covers this entry.
+//	Index   A snapshot meets the request only if it covers this entry. If the host passes zero, the replica fills in the highest
+//	        that it can cover. The checker receives the request after that.
 //	Data    A marker does not meet it. That is a snapshot without data, as a replica.Persistent state machine takes.
 //	Urgent  It does not wait for the delay after a failed save.
 //
@@ -51,7 +52,7 @@ func (s *snapshotRequests) notePeerNeeds(index core.Index) { s.peerIndex = max(s
 func (s *snapshotRequests) noteSaveFailed() { s.unmet = replica.SnapshotRequest{} }
 
 // justifySnapshot reports whether the host or a peer is a reason to begin a snapshot. latest is the index of the replica's latest
-// durable snapshot.
+// durable snapshot. A request for data that only a marker covers is a reason too; excusesPersistentSnapshot allows for that.
 func (s *snapshotRequests) justifySnapshot(latest core.Index) bool {
 	return s.forced || s.highestIndex > latest || s.peerIndex > latest
 }
@@ -79,7 +80,8 @@ func (c *Checker) checkRequestHonored(i int) *violation {
 	r := &c.replicas[i]
 	s, now := &r.pace.requests, c.view.Ticks(i)
 
-	// stored.submitted is the highest snapshot whose final write the replica has submitted. The rest is up to the disk.
+	// stored.submitted is the highest snapshot that the replica has started with, or whose final write it has submitted, be it its
+	// own or a leader's. The rest is up to the disk.
 	if !s.hasUnmet() || s.unmet.MetBy(&r.stored.submitted) {
 		s.unmet = replica.SnapshotRequest{}
 		return nil
@@ -99,7 +101,7 @@ func (c *Checker) checkRequestHonored(i int) *violation {
 // requestBlocked reports whether anything keeps replica i from beginning the requested snapshot at the tick now.
 //
 // It assumes that a snapshot can cover the last entry that was handed over. A marker cannot, so a host must not name that entry
-// in a request without Data, if its replica takes markers. With a zero Index, the replica fills in one that a marker covers.
+// in a request without Data, if its replica takes markers.
 func (c *Checker) requestBlocked(i int, now uint64) bool {
 	r := &c.replicas[i]
 	p := &r.pace // p.handed is the last entry that the replica has handed to its state machine
@@ -113,10 +115,12 @@ func (c *Checker) requestBlocked(i int, now uint64) bool {
 	case p.handed < p.persistent.resumedIndex:
 		return true // its Persistent state machine has resumed at a later entry, which the log must reach first
 	case !p.requests.unmet.Urgent && now <= p.retry.delayEndsAt:
-		return true // it is in the delay after a failed save
+		return true // it is in the delay after a failed save; at its last tick, checkRetryHonored requires the snapshot instead
 	case c.replaysEvicted(i):
 		return true // it is replaying entries that are only on its disk, and can take a snapshot only at one in memory
 	default:
-		return !c.knowsMembers(i, p.requests.unmet.Index) // a snapshot contains them, and a joining replica may not know them yet
+		// A snapshot contains the members, which a joining replica may not know yet. The snapshot may be at any index from the
+		// requested one on. If the members are known there, they are known at every later one, so this errs on the lenient side.
+		return !c.knowsMembers(i, p.requests.unmet.Index)
 	}
 }

@@ -154,8 +154,8 @@ func (s *saveRetry) noteSaved() { s.failures = 0 }
 // noteExpiredWithoutRetry ends the delay and the row. Rule 2 has held, so the checker takes the replica for idle. Later idle
 // ticks need no test, because the count stays zero until the next failure.
 //
-// This assumes that a replica which was able to begin the failed snapshot can lack only new entries for the retry. If canSnapshot
-// finds another obstacle, the replica continues its row, and rule 1 would reject its next delay as too long.
+// That is right because only a lack of new entries can prevent a retry. The other obstacles in canSnapshot belong to the start of
+// a process: it does not know the members yet, or is still replaying its log. It was past those when it began the failed snapshot.
 func (s *saveRetry) noteExpiredWithoutRetry() {
 	s.delayEndsAt = 0
 	s.failures = 0

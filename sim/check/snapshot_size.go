@@ -83,7 +83,7 @@ func (c *Checker) checkSizeLimitHonored(i int) *violation {
 	if p.size.estimated && c.sizes.between(p.size.handedAtStart, p.handed) < c.view.SnapshotBytes() {
 		return c.excuse(exempt.LateFirstSnapshot)
 	}
-	// A replica.Persistent state machine may still be in the delay after an earlier failed save than the last.
+	// A replica.Persistent state machine has two delays after failed saves. p.retry has only the last failure's.
 	if c.excusesPersistentWait(i) {
 		return nil
 	}
