@@ -51,8 +51,8 @@ type leaderTurn struct {
 	snapshot    core.Index // the index of its latest snapshot
 	firstStored core.Index // the first entry that it can send; a peer that needs an earlier one needs a snapshot
 
-	// mayKeepOlder is set if a peer was receiving a snapshot older than the latest at the end of this turn, or of an earlier turn in
-	// the same tick. The leader keeps such a snapshot, which limits what else it can keep; see displacedByNewSnapshot.
+	// mayKeepOlder is set if a peer was receiving a snapshot older than the latest at the end of this turn, or of an earlier
+	// turn in the same tick. The leader keeps that snapshot, which limits what else it can keep; see displacedByNewSnapshot.
 	//
 	// Only this turn matters under the current rules, by which a leader releases a snapshot that has no receiver before it
 	// adopts a new one. Counting the earlier turns is a tolerance, which makes the check weaker for the rest of that tick.

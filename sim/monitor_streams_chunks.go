@@ -228,7 +228,7 @@ func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, la
 		return // nothing is left to send, and the peer is installing the snapshot
 	}
 
-	// The leader may use a window if the limits allow two chunks in flight, or if it has opened one before the limits were lowered.
+	// The leader may use a window if the limits allow two chunks in flight, or if it opened one before they were lowered.
 	limits := cc.host.replica.Core().Settings().Limits
 	mayHaveWindow := limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes) || stream.Window > 0
 	if mayHaveWindow && last.end > received {
@@ -266,8 +266,8 @@ func (cc *chunkCheck) checkDiscardHonored(m *core.Message, stream *progress.Stre
 	cc.checkNextChunkSent(m, stream, last)
 }
 
-// mayHaveRewoundInThisTick is true if the leader has recorded a rewind in this tick, and sometimes if it has not. RewoundAt is not
-// on the host's clock, so it shows only that there was a rewind. The chunk of one in this tick has also restarted the timer.
+// mayHaveRewoundInThisTick is true if the leader has recorded a rewind in this tick, and sometimes if it has not. RewoundAt is
+// not on the host's clock, so it shows only that there was a rewind. One in this tick has also restarted the timer.
 func (cc *chunkCheck) mayHaveRewoundInThisTick(stream *progress.Stream, last *sentChunk) bool {
 	return stream.RewoundAt != 0 && last.timerStart == cc.host.clock.Delivered
 }

@@ -155,7 +155,8 @@ func (s *saveRetry) noteSaved() { s.failures = 0 }
 // ticks need no test, because the count stays zero until the next failure.
 //
 // That is right because only a lack of new entries can prevent a retry. The other obstacles in canSnapshot belong to the start of
-// a process: it does not know the members yet, or is still replaying its log. It was past those when it began the failed snapshot.
+// a process: it does not know the members yet, or is still replaying its log. It was past those when it began the failed
+// snapshot.
 func (s *saveRetry) noteExpiredWithoutRetry() {
 	s.delayEndsAt = 0
 	s.failures = 0
