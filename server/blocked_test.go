@@ -33,6 +33,32 @@ func TestPromotionWaitsForTheRestore(t *testing.T) {
 	})
 }
 
+// A learner that only lags may replace a dead voter at once. One that restores a snapshot also declines leadership, which must
+// not make it look like that.
+func TestReplacementOfADeadVoterWaitsForTheRestore(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(padded(0))
+		l.stop(3)
+		l.compact(leader)
+		hook, release := blocker()
+		defer release()
+		m := &hooked{restore: hook}
+		l.start(4, joining, running(m))
+		_, err := leader.SubmitChange(l.within(time.Minute), core.Change{Operations: []core.Operation{
+			op(confchange.AddVoter, 4, "4"), op(confchange.Remove, 3, "")}})
+		l.must(err)
+		time.Sleep(time.Minute)
+		if m.restores.Load() != 1 {
+			l.t.Fatal("the learner is not restoring a snapshot")
+		}
+		l.wantVoters(leader, 1, 2, 3)
+
+		release()
+		time.Sleep(5 * time.Second)
+		l.wantVoters(leader, 1, 2, 4)
+	})
+}
+
 // The replacement has the log at once, and needs 20 s to apply it.
 func TestReplacementVotesDuringItsReplay(t *testing.T) {
 	inLab(t, func(l *lab) {

@@ -165,9 +165,17 @@ func (h *health) publishFitness() {
 
 // reportFitness tells the leader, in a response, whether this replica can take over.
 func (h *health) reportFitness(m *core.Message) {
-	if h.verdict.Declines && m.Kind == core.KindAppendEntriesResponse {
-		m.AppendEntriesResponse.Unfit = true
+	if !h.verdict.Declines || m.Kind != core.KindAppendEntriesResponse {
+		return
 	}
+
+	// From a blocked learner, Unfit would ask for a promotion, even during a restore; see core.AppendEntriesResponse. A learner
+	// is no target for a transfer anyway.
+	members := h.replica.Core().Configuration()
+	if m.AppendEntriesResponse.Blocked && !members.Votes(m.From) {
+		return
+	}
+	m.AppendEntriesResponse.Unfit = true
 }
 
 // declines reports whether m must be ignored, because it asks an unfit replica to take over. The leader learns of that
