@@ -18,9 +18,13 @@ import (
 // The store's revision begins at 0. A command that changes any keys makes the next revision, and returns it in its reply. Each
 // key that it leaves written has that revision as its version, so a key never regains a version that it has lost.
 //
-// An observation is a key and the version that a reply proves it to have had, as with a read or a successful comparison. A reply
-// reports the revision that its own command made. It shows a revision if it reports it, or observes it as a version. A hole is
-// a revision, up to the greatest that is shown, which no reply reports. An operation of unknown outcome must have made it.
+// An observation is a key and the version that a reply proves it to have had, as with a read or a successful comparison. A
+// reply reports the revision that its own command made. It shows a revision if it reports it, or observes it as a version. A
+// hole is a revision, up to the greatest that is shown, which no reply reports. An operation of unknown outcome must have
+// made it.
+//
+// No two operations report the same revision. Retries within a session are one operation, and a retry without a session takes
+// effect anew.
 //
 // # Rules
 //
@@ -57,19 +61,21 @@ import (
 //
 // # Keys that expire
 //
-// In the model, expiry is no change: it makes no revision, and the key keeps its value and version. The key is merely invisible
-// to each operation whose log time has reached its deadline. Setting a deadline is a write like any other. So the facts above
-// still hold, and an observation is always of a stored key. That is all that the rules need, except for rule 4.
+// An operation's log time is the one in its Point, even if its outcome is unknown. A key is invisible to each operation whose
+// log time has reached the key's deadline. Expiry makes no revision, and the key stays stored with its value and version, so
+// the facts above still hold.
 //
-// Rule 4 also assumes that a command which names an outliving key would have changed it. But a range deletion, and a deletion
-// or expire in a transaction, pass over an expired key and may change others. Let y above have the deadline 10, and let an
-// unanswered transaction at log time 20 delete y and put z. It could make revision 2 and spare y, although rule 4 excludes it.
-// But F comes later and sees y, so F has a log time below 10. In general, a key that a later operation sees has not expired for
-// an earlier one, unless log time decreases between them. In the real store, log time never decreases.
+// Only rule 4 needs more. It assumes that a command which names a key would have changed it, but a range deletion, and a
+// deletion or expire in a transaction, pass over an expired key. Let y above have the deadline 10:
 //
-// The model does not check that, however. If a history is explained only by an order in which log time decreases, as with that
-// stale read F, the verdict can be Illegal with the pruner and Ok without it. For every other history, the pruner changes only
-// the cost of the search.
+//	G  a transaction: delete y, put z    unanswered   log time 20   y has expired, so G could make revision 2 and spare y
+//	F  get y → d, version 1              after 2      log time 5    y has not expired
+//
+// Rule 4 rejects G for revision 2, although the model accepts that order. But log time decreases from G to F, which it never
+// does in the real store. Unless it decreases, a key that a later operation sees has not expired for an earlier one.
+//
+// So if only an order with decreasing log time explains a history, the verdict can be Illegal with the pruner and Ok without
+// it. For every other history, the pruner changes only the cost of the search.
 
 // pruner holds what the known replies of a history say about the order of its operations. It does not change during the search.
 // It assumes that the history has all operations of the store, and that the model counts every revision. The model of a group of
@@ -122,8 +128,8 @@ func (p *pruner) eachKnown(use func(id OpID, c *kv.Command, r *kv.Reply)) {
 // a corrupt reply cannot determine the size of its tables. The model rejects that reply anyway.
 func (p *pruner) possible(v uint64) bool { return v <= uint64(len(p.ops)) }
 
-// greatestShownByEvent returns, for each event, the greatest revision that a reply has shown up to and including it. The events
-// are the calls and returns of the history, numbered from 1.
+// greatestShownByEvent returns, for each event, the greatest revision that a reply has shown up to and including it. The
+// events are the calls and returns of the history, numbered from 1. Each operation has at most one of each.
 func (p *pruner) greatestShownByEvent() []uint64 {
 	shownBy := make([]uint64, 2*len(p.ops)+1)
 	p.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
@@ -272,9 +278,9 @@ func (p *pruner) leavesOut(op *Operation) bool {
 // after.changes lists the writes of the step that produced that state. Each has the key's slot, which is its position in the
 // tables of after.store, and the key's version before the write.
 //
-// The search tries an operation of unknown outcome only where it changes the state. But for a known operation that changes
-// nothing, the model may return the previous state, with the previous step's changes. Those pass again: rule 7 because all their
-// observers are still done, rule 6 because the state is the same, and rules 1 to 5 because id is known.
+// If a step changes nothing, the model may return the previous state, so after.changes then belongs to the previous step. The
+// search tries such a step only for a known operation, to which rules 1 to 5 do not apply. Rules 6 and 7 pass as they did for
+// the previous step, because the state is the same, and the observers are still done.
 func (p *pruner) allows(id OpID, done func(OpID) bool, after *kvState) bool {
 	if len(after.changes) == 0 {
 		// No key has changed, so the step has made no revision.

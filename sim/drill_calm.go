@@ -31,7 +31,7 @@ import (
 // need nothing of the workload.
 
 const (
-	// calmTickParts makes every message, sync and task of the calm take at most this fraction of a tick. A leadership transfer
+	// calmTickParts makes every message, sync and task of the calm take at most an eighth of a tick. A leadership transfer
 	// has five steps: an entry, its response, TimeoutNow, a vote request and a vote. Each is at most a message and a sync, so
 	// they take 10/8 ticks, and the shortest election timeout has 3.
 	calmTickParts = 8
@@ -134,7 +134,7 @@ func (d *driller) endPermanentFaults() {
 		h.replanSync() // a sync in progress gets the new latency
 	}
 
-	// The first d.installed hosts are those in use. This has no effect on a replica that is running, or may not start again.
+	// The first d.installed hosts are those in use. restart skips running replicas, and those that must stay down.
 	for i := range d.installed {
 		d.restart(i, d.hosts[i].incarnation)
 	}

@@ -9,10 +9,13 @@ import (
 // The calm, the last phase of a run, commits one entry after another until no member shows an effect of the faults. This file
 // derives how many such writes that may take. drill_calm_normal.go makes them.
 //
-// The slowest effect is a replica's estimate of its disk's latency. While that is above half an election timeout, the replica is
-// unfit: it declines to take over leadership, and says so in its responses to appends. In the calm every disk is fast, and each
-// write takes a quarter off the estimate, rounded up to whole ticks (core/disk.go). So each member is fit after a number of
-// writes that follows from the longest time for which it has waited for its disk.
+// The slowest effect is a replica's estimate of its disk's latency. While that is above half an election timeout, the replica
+// is unfit: it declines to take over leadership, and says so in its responses to appends. The estimate changes with each
+// write that becomes durable (core/disk.go). A slow one raises it to the time waited. A fast one lowers it to three quarters,
+// rounded down.
+//
+// In the calm every disk is fast, and each entry is applied before the next is appended, so each is a separate write to every
+// disk. A member is therefore fit after a number of writes that follows from its longest wait for its disk.
 //
 // For example, let the election timeout be 10 ticks, so that an estimate above 5 ticks is unfit:
 //
@@ -33,8 +36,9 @@ type writeBounds struct {
 	most int
 }
 
-// reportWrites is how many further writes the leader may need to learn that a member is fit. A member composes its response
-// before its disk has stored the entry, so only its response to the next append has the new estimate. The other two are a margin.
+// reportWrites is how many further writes the leader may need to learn that a member is fit. A member sends its response
+// after its disk has stored the entry, but has composed it before. So only its response to the next append reflects the new
+// estimate. The other two writes are a margin.
 const reportWrites = 3
 
 // writesToNormal returns the bounds for the leader's running members.
@@ -77,8 +81,8 @@ func (d *driller) writesToFast(h *host) (writes int) {
 	longerTimeout := uint64(s.ElectionTicks)
 	shorterTimeout := uint64(cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks))
 
-	// The host has measured the replica's longest wait for its disk. A wait of stallTimeouts, which is 10 election timeouts,
-	// is a stall, and counts as only one timeout. So the estimate never exceeds the smaller of the two.
+	// The estimate is at most the longest wait, which the host has measured. It is also at most stallTimeouts (10) election
+	// timeouts, because the replica takes so long a wait for a stall, and counts that as a single timeout.
 	longestWaitTicks := h.writes.busyTicksMax
 	estimateTicks := min(longestWaitTicks, stallTimeouts*longerTimeout)
 	for estimateTicks > shorterTimeout/2 {

@@ -16,11 +16,14 @@ import (
 // no running member shows an effect of the faults, neither in its own state (abnormalReplica) nor in the leader's view of it
 // (abnormalProgress).
 //
-// The bound is in writes, not in time, because the slowest effect fades only with writes: a replica whose disk was slow calls
-// itself unfit to lead until it has seen that the disk is fast. drill_calm_bounds.go derives two numbers from that:
+// Most effects end by themselves, or with the next append and its response. One fades only gradually, and with writes: a
+// replica whose disk was slow calls itself unfit to lead until it has seen that the disk is fast. So the bound is in writes,
+// not in time. drill_calm_bounds.go derives two numbers from that effect:
 //
 //	least    The writes continue until then even if all looks normal, because not every replica shows that it is unfit.
-//	most     A cluster that is not normal by then fails the run. It is never below least.
+//	most     A cluster that is not normal by then fails the run. It is at least 3, and never below least.
+//
+// For the other effects, those 3 writes are the requirement that this check sets, and are not derived.
 //
 // For example, let least be 2 and most be 10. The cluster is judged whenever all members have applied the latest write. If a
 // follower still says that it is unfit after write 6, but not after write 7, the check passes then. If it still says so after
@@ -34,11 +37,14 @@ func (d *driller) returnToNormal() bool {
 		interruptions int
 	)
 	for {
-		// The bound is that of an election, because the last attempt may have been interrupted by one.
+		// The deadline is that of an election, because one may have interrupted the last write.
 		if !d.require(electTimeouts, "the last write", func() string { return d.lagging(lastWrite) }) {
 			return false
 		}
 
+		// abnormal also demands that each member has synced the last write, and that the leader knows it. lagging does not
+		// wait for that, so this relies on timing: the wait looks once in each tick, and a sync or a message takes at most an
+		// eighth of a tick. A member that is late costs another write, or fails the run after the last one.
 		leader := &d.hosts[d.leader()]
 		bounds := d.writesToNormal(leader)
 		effect := d.abnormal(leader, lastWrite)

@@ -17,7 +17,7 @@ import (
 // For example, 5 messages are withheld before a write. Once the follower has acknowledged that entry, at most 4 may be. If none
 // was withheld before, none may be afterwards.
 //
-// A write or a follower for which the comparison does not hold is skipped, and not counted. So a run may check no window.
+// The comparison does not apply to every write and follower, so a run may check no window.
 
 // A windowCheck compares a leader's windows before and after one write.
 type windowCheck struct {

@@ -23,8 +23,9 @@ import (
 // restarted replica has no such delay, so the two differ. The check waits, the retry succeeds, and the difference is gone. If
 // the replica kept its count of failures after that success, the run would fail after 70 election timeouts.
 
-// checkDiskUse has each idle write-ahead log return the space that it keeps for reuse. trim then returns an error if it still has
-// spare files, if it misreports its usage, or if it has more segment files than twice the bytes that it needs would fill, plus 2.
+// checkDiskUse has each idle write-ahead log return the space that it keeps for reuse. trim then returns an error if it still
+// has spare files, misreports its usage, or has too many segment files. The limit is 2 more than twice its needed bytes would
+// fill.
 func (d *driller) checkDiskUse() {
 	for i := range d.hosts {
 		h := &d.hosts[i]

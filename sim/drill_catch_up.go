@@ -20,10 +20,10 @@ import (
 //	pages sent         3·bytes/(full page) + 4         pages are a third full on average, except for four short ones
 //	rejections         terms + 2 + heartbeats          one for each conflicting term, not for each entry
 //
-// Only the rejected probes that carry entries count as pages; the others, such as heartbeats, count only as rejections. So a
+// Only the rejected probes that carry entries count as pages; empty probes, such as heartbeats, count only as rejections. So a
 // leader that needs many probes must not put a full page into each.
 //
-// The constants below derive each number. For example, a replica lacks 20 entries of 100 bytes, and has entries of one other
+// The constants below explain the numbers. For example, a replica lacks 20 entries of 100 bytes, and has entries of one other
 // term in their place. A full page has 500 bytes, and there is time for 3 heartbeats. If the leader sends one rejected probe
 // and then four pages, each with 5 entries, it stays within the budget:
 //

@@ -10,7 +10,7 @@ import "github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 //	drillStream          times a snapshot transfer under load
 //
 // Their measurements mean something only while nothing else happens. So this file begins each attempt in a stable cluster, in
-// which all running members follow one leader, and makes another if one is abandoned. The drill ends as its last attempt does.
+// which all running members follow one leader, and repeats an abandoned attempt. The drill ends as its last attempt does.
 // For example, the leader changes during attempt 1, which is abandoned. Attempt 2 measures the new leader, and completes the
 // drill. If all 3 attempts are abandoned, so is the drill, and the run does not fail.
 
@@ -58,7 +58,7 @@ func (d *driller) unappliedLimitInterferes(kind plan.Drill) bool {
 		return false
 	}
 
-	// Repeated entries spoil a count of messages, however fast the state machines are. These drills never run in the scenario.
+	// Repeated entries spoil a count of messages, however fast the state machines are. These drills never run in such a scenario.
 	if kind == steadyTrafficDrill || kind == plan.DrillCatchUp {
 		return true
 	}
@@ -68,7 +68,7 @@ func (d *driller) unappliedLimitInterferes(kind plan.Drill) bool {
 	return !d.permanentFaultsEnded
 }
 
-// operate has a client send one command to the replica at position at. It returns true if the command is answered, and no
+// operate has a client send one command to the replica at position at. It returns true if some command is answered, and no
 // request is in flight, within electTimeouts. It returns false at once if the client is busy with another command.
 func (d *driller) operate(client, at int) bool {
 	c := &d.clients[client]

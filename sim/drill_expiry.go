@@ -23,6 +23,7 @@ import (
 //
 // For example, with an election timeout of 10 ticks, a client writes a key at tick 100 with a time to live of 30 ticks. Its
 // deadline is 130, and it may remain until 140. The drill waits until 150, and then fails the run if any member still has it.
+// The check asks only for the timers that are due, so a store that drops the timer but keeps the key passes.
 
 const (
 	// lateTimeouts is how many election timeouts past its deadline a timer may fire in a fault-free cluster.
@@ -63,7 +64,7 @@ func (d *driller) checkOverdueTimers(leader int) {
 	timer := &d.hosts[leader].machine.timer
 	if timer.stopped {
 		// The simulator hides a periodic timer from its replica some time after the faults, so that the log can stop growing.
-		// It has counted an exemption then. The leader appends nothing for that timer, so the followers' timers stay due.
+		// That counts as an exemption. The leader appends nothing for that timer, so the followers' timers stay due.
 		return
 	}
 	if timer.catchingUp {
@@ -100,7 +101,7 @@ func (d *driller) checkOverdueTimers(leader int) {
 
 // mayLagBehindTimer reports whether a running member may rightly not have applied the entry that fires its timer yet.
 func mayLagBehindTimer(h *host, electionTicks uint64) bool {
-	// A process that has just started applies its log again.
+	// A process that has just started applies its log again. h.begun is the tick at which it started.
 	ticksSinceStart := h.clock.Delivered - h.begun
 	if ticksSinceStart < electionTicks {
 		return true

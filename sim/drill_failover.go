@@ -77,8 +77,8 @@ func (d *driller) whyIrreplaceable(leader *host) string {
 	return ""
 }
 
-// replaced reports whether another replica leads a later term than the one in which former is, or was when it stopped. An
-// isolated replica stays in the term that it has led, because it needs a quorum of pre-votes to begin another.
+// replaced reports whether another replica leads a later term than former's. If former has stopped, its host still has its
+// last term. An isolated replica stays in the term that it has led, because it needs a quorum of pre-votes to begin another.
 func (d *driller) replaced(former *host) bool {
 	l := d.leader()
 	return l >= 0 && l != former.index && d.hosts[l].role.term > former.role.term

@@ -25,7 +25,9 @@ import (
 //
 // A leader that has begun the transfer refuses further entries, so the target then catches up and takes over.
 //
-// The load may miss a tick; see awaitTakeover. That can let a leader that waits for the whole log pass, but fails no correct one.
+// The load can miss a tick in two ways. The leader's clock may be fast (see awaitTakeover). Or the leader may refuse the
+// entry, which is a configuration change, because the previous one is not committed yet. Either can let a leader that waits
+// for the whole log pass, but fails no correct one.
 
 // These are in election timeouts.
 const (
@@ -41,8 +43,9 @@ const (
 
 // attemptPriority gives a voter priority 1. That voter must then lead within takeoverTimeouts.
 //
-// The bound is derived for the first attempt. The later ones are only further chances before the run fails, and may be harder to
-// pass: each draws a target anew, while an earlier target may still have priority 1, and the leader's wait may have doubled.
+// The bound is derived for the first attempt, which a correct leader passes unless something else intervenes. The later ones
+// are only further chances before the run fails, so they need no bound of their own. They may be harder to pass: each draws a
+// target anew, while an earlier target may still have priority 1, and the leader's wait may have doubled.
 func (d *driller) attemptPriority(a attempt) drillEnd {
 	leader := a.leader
 	before := leader.replica.Core().Configuration()
@@ -51,8 +54,9 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 		return drillSkipped(reasonNoOtherVoter)
 	}
 
-	// The first attempt needs a leader whose wait has never doubled, even if the priorities have changed since. So there must
-	// have been no priorities before: neither the scenario's, nor those of this drill at its first opportunity in the run.
+	// The bound assumes that the leader's wait has not doubled. Each transfer for priority doubles it, and a replica may
+	// remember that after the priorities are gone (core/priority.go). So the run must have had no priorities before the first
+	// attempt: neither the scenario's, nor any that this drill has given when it ran earlier.
 	if mayHavePriorities(d.scenario) {
 		return drillSkipped(reasonPriorities)
 	}
@@ -72,15 +76,16 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 		return drillCompleted
 	}
 
-	// A membership change may wait as a plan until its learner has caught up. It then takes effect as a whole, and may demote
-	// or remove the target.
+	// A membership change that promotes a learner is only planned until that has caught up. It then takes effect as a whole,
+	// and may demote or remove the target.
 	if d.promotedSince(&before) {
 		return drillAbandoned("a planned promotion has changed the voters")
 	}
 	return d.retryOrFail(a, PropertyPromises, allowedTimeouts, fmt.Sprintf("replica %d has a higher priority", target))
 }
 
-// A priorityLoad is the load of one attempt. Each of its entries gives the target priority 1, and a new address.
+// A priorityLoad appends the entries of one attempt, and watches for the takeover. Each entry is a configuration change that
+// gives the target priority 1, and a new address.
 type priorityLoad struct {
 	d              *driller
 	leader, target *host
@@ -101,6 +106,7 @@ func (l *priorityLoad) awaitTakeover() (tookOver bool, allowedTimeouts uint64) {
 	d := l.d
 	deadline := d.now + takeoverTimeouts*electionNanos(d.scenario)
 	for !d.over() {
+		// Each round handles one tick of the leader: it runs until just before that tick, may add an entry, and runs past it.
 		if l.targetLeads() {
 			return true, takeoverTimeouts
 		}
@@ -110,7 +116,7 @@ func (l *priorityLoad) awaitTakeover() (tookOver bool, allowedTimeouts uint64) {
 			return d.await(timeouts, l.targetLeads), timeouts
 		}
 
-		// The request takes no time to reach the leader, so it arrives a nanosecond before the leader's next tick.
+		// A request takes no time to reach the leader, so the entry is in its log, and not yet in the target's, at the tick.
 		justBeforeTick := l.leader.clock.Next - 1
 		d.runUntil(max(d.now, justBeforeTick))
 		l.maybeAddEntry()
@@ -118,7 +124,7 @@ func (l *priorityLoad) awaitTakeover() (tookOver bool, allowedTimeouts uint64) {
 			break
 		}
 
-		// This passes that tick. If the leader's clock is fast, it passes the following one too, which then gets no entry.
+		// If the leader's clock is fast, this passes a second tick too, which then gets no entry.
 		d.runUntil(d.now + d.scenario.TickNanos)
 	}
 	return false, takeoverTimeouts

@@ -62,13 +62,15 @@ func (d *driller) retryOrFail(a attempt, p check.Property, timeouts uint64, what
 		"%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, a.limit))
 }
 
-// attemptSnapshot calls the leader's TakeSnapshot. Its latest snapshot must then cover what it has applied.
+// attemptSnapshot calls the leader's TakeSnapshot. Its latest snapshot must then cover what it has applied, or all but the
+// last entry of that if its state machine has its own disk.
 func (d *driller) attemptSnapshot(a attempt) drillEnd {
 	leader := a.leader
 	wanted := leader.replica.Core().Status().Applied
 	if leader.machineDisk != nil {
-		// A state machine with its own disk takes a marker: a snapshot without data. It leaves out the last applied
-		// entry, because only a higher index replaces a snapshot, and one with data may be needed for the same state.
+		// Such a state machine takes a marker: a snapshot without data, which only lets the log be compacted. A follower may
+		// then need a snapshot with data, which can replace the marker only with a higher index. So that it needs no new
+		// entry for that, a marker ends one entry before the last applied one.
 		wanted = max(wanted, 1) - 1
 	}
 
@@ -101,8 +103,9 @@ func (d *driller) attemptTransfer(a attempt) drillEnd {
 	if d.source.Chance(d.stream("drill/in-vain", 0, 0), 1, 2) {
 		d.provokeAbortedTransfer(leader, target)
 	}
-	// In about half of the scenarios, the target lacks an entry when the request arrives, and must get it first. The parity of
-	// the timeout, which is drawn for each scenario, decides that alike for all its attempts.
+	// In about half of the scenarios, the leader appends an entry at the same instant as it gets the request. The target
+	// lacks that entry, and must get it first. The parity of the timeout, which is drawn for each scenario, serves as the
+	// coin.
 	if d.scenario.ElectionTicks%2 == 0 {
 		d.changeAddress(leader, address)
 	}
@@ -133,15 +136,15 @@ func (d *driller) provokeAbortedTransfer(leader *host, target core.ReplicaID) {
 	d.await(electTimeouts, d.stable)
 }
 
-// warmUpWrites is how many fast writes precede a transfer. A replica's estimate of its disk's latency loses a quarter with
-// each, so they bring it down to (3/4)^8, which is a tenth.
+// warmUpWrites is how many entries precede a transfer. Each is a fast write to every member's disk, and takes a quarter off
+// the member's estimate of its disk's latency. So they bring that down to (3/4)^8, which is a tenth.
 const warmUpWrites = 8
 
 // warmUp commits warmUpWrites entries, because a replica whose disk was slow declines to take over until some writes have
 // been fast. It reports whether each took at most drillTimeouts and left the cluster stable, and leader still leads.
 func (d *driller) warmUp(leader *host, address string) bool {
 	for k := range warmUpWrites {
-		// All members may report a change before it is committed, and the next change must wait for the commit.
+		// The leader accepts the next change only once this one is committed. announced does not imply that, but stable does.
 		announced := d.changeAddress(leader, fmt.Sprint(address, ".", k))
 		if !d.await(drillTimeouts, func() bool { return announced() && d.stable() }) {
 			return false
@@ -151,10 +154,11 @@ func (d *driller) warmUp(leader *host, address string) bool {
 }
 
 // changeAddress has the leader append an entry without a client: it is asked to change its own address. changeAddress does
-// not wait. Its result reports whether all running members have passed the new address to their hosts.
+// not wait. A replica announces a new configuration by calling its host's method Members, possibly before the entry is
+// committed. The result reports whether all running members have announced the new address.
 func (d *driller) changeAddress(leader *host, address string) (announced func() bool) {
 	c := leader.replica.Core().Configuration()
-	d.drilled = drilled{id: leader.id, address: address} // the monitors add each replica that reports this to announcedTo
+	d.drilled = drilled{id: leader.id, address: address} // the monitors add each replica that announces it to announcedTo
 	update := core.Operation{Kind: confchange.Update, ID: leader.id, Address: address}
 	d.operator.send(plan.OpUpdate, leader.index, core.Change{Operations: []core.Operation{update}}, 0)
 

@@ -12,16 +12,16 @@ import (
 // in a cluster without faults, whose links keep the order of messages. It counts the messages between the leader and each
 // member in two periods: while the cluster is idle, and while clients make one write after another.
 //
-// In a period with n new entries and at most b heartbeat intervals, the work needs one append for each entry, one append as the
-// heartbeat of each interval, and one response to each append. The budget bounds the totals, and says nothing about single
-// steps, so that another correct implementation fits too. It allows twice the need:
+// In a period with n new entries and at most b heartbeat intervals, the work needs one append for each entry, one append as
+// the heartbeat of each interval, and one response to each append. The budget bounds only the totals, and allows twice the
+// need. So another correct implementation fits too, even one whose heartbeats are not empty:
 //
 //	sender    count            budget              why
-//	leader    entries          2n + b              each twice; and a heartbeat may repeat the last entry, though it need not
+//	leader    entries          2n + b              each twice, and one entry in each heartbeat
 //	leader    appends          2(n + b)            each twice, with or without entries
 //	leader    other messages   0                   a period has no elections, reads or snapshots (TimeoutNow is not counted)
 //	member    responses        2·appends + early   each twice; early appends were sent before the period, and are answered in it
-//	member    other messages   0                   as for the leader
+//	member    other messages   0                   as for the leader, but chunks of snapshots are not counted
 //
 // For example, 6 writes take 20 ticks, and the heartbeat interval is 5 ticks. Then n is 6, and b is 20/5 + 2 = 6; see
 // heartbeatsMax. The leader may send each member 18 entries in 24 appends. One that repeats all 6 entries with each of its 4
@@ -45,10 +45,9 @@ const (
 // drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. A check that fails ends
 // the run, and the caller then ignores the result.
 //
-// Two checks of other files also need an undisturbed cluster, and use this one. Neither affects the budget:
-//
-//	checkOverdueTimers    before the first period    No state machine has a timer that should have fired (drill_expiry.go).
-//	traffic.checkTimely   from the first period on   Each answered request took no more round trips than it needs.
+// The drill also hosts two checks that need an undisturbed cluster, and do not affect the budget. It calls
+// checkOverdueTimers, which requires that no state machine has a timer that should have fired. And while traffic.on is set,
+// each replica's monitor passes every applied request to traffic.checkTimely, which bounds its latency in round trips.
 func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	c := d.hosts[leader].replica.Core().Configuration()
 	starts := d.startsAndStops()
@@ -78,6 +77,8 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 			return drillAbandoned(reasonUnanswered)
 		}
 	}
+	// Unlike stays, this does not compare terms. If the leader was deposed and re-elected during the writes, the messages of
+	// that election exceed the budget.
 	if d.leader() != leader {
 		return drillAbandoned(reasonLeaderChanged)
 	}
@@ -131,15 +132,18 @@ func (p *trafficPeriod) heartbeatsMax() uint64 {
 	return (p.leader.clock.Delivered-p.beganAtTick)/intervalTicks + heartbeatsSlack
 }
 
-// earlyAppendsMax returns the most appends that were sent to a replica before the period, and unanswered when it began.
+// earlyAppendsMax estimates how many appends were sent to a replica before the period, and were unanswered when it began.
 func (p *trafficPeriod) earlyAppendsMax() uint64 {
-	// One append with an entry and one heartbeat may have been sent just before. So may a further heartbeat for each
-	// interval that fits into a round trip. wayNanos is the longest time that a message of this period was in flight.
+	// One append with an entry and one heartbeat may have been sent just before. So may a further heartbeat for each interval
+	// that fits into a round trip. wayNanos is the longest time that a message of this period was in flight. It stands for
+	// the earlier messages too, because the cluster had no faults then either. The budget's second response to each append is
+	// the margin.
 	const sentJustBefore = 2
 	d := p.d
 	roundTripNanos := 2 * d.traffic.wayNanos
 
-	// Before the period, the leader may have had another interval, so this is the shortest that the scenario ever uses.
+	// Before the period, the leader may have had another interval. A scenario has at most two, and HeartbeatTicks is the
+	// shorter.
 	intervalNanos := d.scenario.TickNanos * uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks())
 	return sentJustBefore + roundTripNanos/intervalNanos
 }

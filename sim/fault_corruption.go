@@ -70,7 +70,7 @@ func (m *rareFaults) corrupt(v int, kind FaultKind) {
 	// The fault counts under the kind that was drawn, even if a single sector has replaced it.
 	if result == corruptionInjected {
 		w.fault(kind)
-		// The words of the trace event are the kind, no slot, the victim as a bit set, and no duration.
+		// The trace event has the kind and the victim, as a bit set. The zeros are fields that only lasting faults use.
 		w.emitFault(v, uint64(kind), 0, 1<<v, 0, show.Replica(uint64(v)+1))
 	}
 }
@@ -191,8 +191,8 @@ func (c *corruptionInjector) injectLoss(files *vfs.Mem, finding *corruptionFindi
 func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *corruptionFinding) corruptionResult {
 	h, w := c.victim, c.victim.w
 
-	// The extent of the loss is the log's own report. A log cannot escape from the fault by discarding more than is corrupt,
-	// because the oracle has checked that it keeps the entries before the corruption.
+	// The extent of the loss is the log's own report. A log that discarded too much could thus get the corruption withheld,
+	// but the oracle has already checked that it keeps the entries before the corruption.
 	if !w.scenario.Beyond && !c.leavesElectableReplica(&finding.found.State) {
 		w.excuse(exempt.DamageBeyondQuorum)
 		return corruptionWithheld

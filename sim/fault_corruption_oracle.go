@@ -12,7 +12,8 @@ import (
 
 // This file asks what a write-ahead log (a log, for short) makes of corrupt files, before they are injected. It checks
 // PropertyStorage: a log that opens on them has everything that was durable, or reports the rest as missing. One that lost
-// entries silently would let its replica vote for a candidate that lacks them.
+// entries silently would let its replica vote for a candidate that lacks them. The only excuse is a corruption that no log
+// could survive or notice. Its effect is called DamageIntolerable, and is no violation.
 //
 // The oracle changes neither the disk's files nor its shadow. The shadow is a replica.Memory that has received the same writes
 // as the log, and so says what the log must contain. This file only gathers two states, each from a copy:
@@ -20,19 +21,21 @@ import (
 //	before    what the shadow contains, which is what a restart would find without the corruption
 //	found     what the log recovers from the corrupt files
 //
-// simdisk.Disk.JudgeDamage compares them. The first row that applies gives the effect, unless its condition is violated:
+// The rules for comparing them are in simdisk.Disk.JudgeDamage. In summary, a log may:
 //
-//	the log                           effect                 on the condition that
-//	does not open                     DamageIntolerable      several sectors may be corrupt, it reports ErrCorrupt, and a file
-//	                                                         that peers cannot replace, such as the vote's, is corrupt
-//	had no entries, and starts anew   DamageIntolerable      (this row needs a power loss, and several corrupt sectors)
-//	has the same state as before      DamageHarmless
-//	reports all that it has lost      DamageLosesEntries     it keeps the entries before the corruption, if they are usable
-//	lacks only unsynced writes        DamageLosesUnsynced
-//	has lost durable data silently    DamageIntolerable      several sectors may be corrupt, there was a power loss, and the files
-//	                                                         look as if that had cut the last write short
+//	effect                the log
+//	DamageHarmless        has the same state as before
+//	DamageLosesUnsynced   lacks only writes that were never synced
+//	DamageLosesEntries    reports all that it has lost, and keeps the entries before the corruption. It may drop those too if
+//	                      its snapshot is lost or replaces them, or if it has ever removed a segment
+//	DamageIntolerable     refuses to open with ErrCorrupt, if a file that peers cannot replace, such as the vote's, is corrupt
+//	DamageIntolerable     starts anew after a power loss, if it had no entries: that looks like an interrupted first start
+//	DamageIntolerable     loses durable data silently after a power loss, if that looks like a last write that was cut short
 //
-// For example, let the log end at entry 6, and let the corruption strike entry 4, which the later ones record as durable:
+// The last three are never allowed for FaultDiskSector, which corrupts only one sector. Anything else is a violation.
+//
+// For example, let the log end at entry 6, and let the corruption strike entry 4. The writes of entries 5 and 6 have recorded
+// that it was synced, so it cannot pass for a write that was cut short:
 //
 //	the log opens with    and reports as missing    the oracle returns
 //	entries 1 to 6        nothing                   DamageHarmless: the log has rebuilt the sector from parity
@@ -45,8 +48,8 @@ import (
 // A corruptionOracle judges what the log of one stopped replica makes of corrupt files.
 type corruptionOracle struct {
 	storage *shadowedStorage
-	// shadowAtStop is a copy of the shadow that tells which writes were not synced when the process ended. The log may lose
-	// those silently, even if they have survived a power loss. After a clean shutdown there are none.
+	// shadowAtStop is a copy of the whole shadow from when the process ended, which tells the synced writes from the others.
+	// The log may lose the others silently, even if they have survived a power loss. After a clean shutdown there are none.
 	shadowAtStop *replica.Memory
 	exemptions   *exempt.Counts
 }

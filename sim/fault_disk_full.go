@@ -38,8 +38,8 @@ func (m *rareFaults) fill(v int) {
 	capacityBytes := disk.log.Files.Used() + int64(freeBytes)
 	disk.log.Files.Room = capacityBytes
 
-	// The fault is counted and traced. Its end depends on the replica's ticks, so the trace gets no time for it (until is never),
-	// and shows the end when inEffect returns false.
+	// Count the fault, and show its beginning in the trace. Its exact end depends on the replica's ticks, so until is never,
+	// and the trace shows the end once inEffect returns false.
 	w.fault(FaultDiskFull)
 	fault := lastingFault{
 		kind:     FaultDiskFull,
@@ -48,12 +48,14 @@ func (m *rareFaults) fill(v int) {
 		until:    never,
 		inEffect: disk.nearlyFull,
 	}
-	affected := uint64(1) << v // a bit set, by position
+
+	// The trace event also carries the affected replicas, as a bit set by position, and the drawn duration.
+	affected := uint64(1) << v
 	w.emitLasting(fault, [2]uint64{affected, nanos})
 }
 
-// sawWrite is called for each write of a replica. In half of the cases, it fills a disk just as a huge snapshot begins to arrive,
-// because the two would hardly ever coincide by chance. It does nothing once the faults have stopped.
+// sawWrite is called for each write of a replica. In half of the cases, it fills a disk just as a huge snapshot (64 KiB or
+// more) begins to arrive, because the two would hardly ever coincide by chance. It does nothing once the faults have stopped.
 func (m *rareFaults) sawWrite(h *host, wr *replica.Write) {
 	beginsHugeSnapshot := wr.ChunkSet && wr.Chunk.Offset == 0 && wr.Chunk.Snapshot.Size >= hugeBytes
 	if !beginsHugeSnapshot || m.stopped || !m.w.scenario.Faults.Has(FaultDiskFull) {

@@ -15,8 +15,9 @@ import (
 //	written    in a frame numbered above l.synced     after writeBuffered
 //	durable    in a frame numbered up to l.synced     after syncSegment
 //
-// The invariant is that l.synced rises only after an fsync of the segment has succeeded. Recovery depends on it, because the
-// frame headers and the meta (the record in the vote files) repeat that number as proof of what was durable. For example:
+// The invariant is that, once the log is open, l.synced rises only after an fsync of the segment has succeeded. Recovery
+// depends on it, because the frame headers and the meta (the record in the vote files) repeat that number as proof of what
+// was durable. For example:
 //
 //	Append 1.5 MiB   the buffer is large, so frame 7 is written   its header says: frame 6 is durable
 //	Append 1 KiB     buffered
@@ -56,13 +57,16 @@ func (l *Log) Append(w *replica.Write) error {
 		return l.fail(err)
 	}
 
-	// Each write says which compacted entries the peers still need.
+	// The backlog is the compacted segments that are kept for peers. Each write says which entries those still need.
 	l.backlog.first = w.Keep
 	l.backlog.bytesMax = w.KeepBytes
 	l.trimBacklog()
 
-	// Reserve the space before any part of w takes effect, so that the host can repeat a write that a full disk has refused.
-	// A write without records needs none, so a replica can still vote on a full disk.
+	// Reserve the space before the log's contents change, so that the host can repeat a write that a full disk has refused.
+	// If the segment is too full, reserve writes the buffer to it and begins the next, so the buffer always fits into one
+	// frame at l.offset. A write without records needs no space, so a replica can still vote on a full disk.
+	//
+	// The two sizes are those of the write's own records, and of the record that names its snapshot as the latest, if any.
 	recordBytes := writeBytes(w) + latestBytes(w)
 	if recordBytes > 0 {
 		if err := l.reserve(len(l.content) + recordBytes); err != nil {
@@ -91,6 +95,7 @@ func (l *Log) Append(w *replica.Write) error {
 		return l.fail(err)
 	}
 
+	// A write may also ask to read entries back. Unless the host has deferred that read, it happens here.
 	if w.Fetch != nil && !w.Fetch.Deferred {
 		read := l.PrepareFetch(w.Fetch)
 		read()
@@ -170,7 +175,8 @@ func (l *Log) syncFiles() error {
 		return err
 	}
 
-	// After every MiB of frames, the meta must durably record them; see mark.go.
+	// After every MiB of frames, the meta must durably record them (mark.go). If that is due, maybeMark writes and syncs the
+	// whole meta, including any new term or vote, and clears metaUnsynced.
 	if err := l.maybeMark(); err != nil {
 		return err
 	}
@@ -213,7 +219,8 @@ func (l *Log) writeBuffered() error {
 	l.content = nil
 	l.commitChanged = false
 
-	// The next records are gathered where their frame needs them, which saves a copy.
+	// The next records are gathered in frameBuffer, right after the space for a header, which saves a copy. So no frame with
+	// other content may be encoded while records are buffered.
 	if cap(l.frameBuffer) > frameHeaderBytes {
 		l.content = l.frameBuffer[frameHeaderBytes:frameHeaderBytes]
 	}
@@ -236,7 +243,8 @@ func (l *Log) writeFrame(content []byte) error {
 	l.written += int64(len(l.frameBuffer))
 	l.frameBuffer = keepSmall(l.frameBuffer)
 
-	// Each header repeats the checksum of the previous one, so that a frame from before a crash cannot continue newer ones.
+	// appendFrame has set header.check, this header's checksum. The next header repeats it, so that a frame from before a
+	// crash cannot continue newer ones.
 	header.number++
 	header.before = header.check
 	return nil

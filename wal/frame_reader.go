@@ -23,8 +23,8 @@ type frameReader struct {
 	life  Life // the directory's ID
 	block int  // in bytes
 
-	// expected has the number that the next frame must have, and in before the checksum of its predecessor's header. If the
-	// number is zero, any frame will do.
+	// expected.number is the number that the next frame must have, and expected.before the checksum of its predecessor's
+	// header. If the number is zero, any frame will do.
 	expected *frame
 
 	parity []byte // a buffer for frameAt

@@ -37,7 +37,8 @@ import "github.com/seaworthy-raft/seaworthy/core"
 func (l *Log) setHardState(h *core.HardState) error {
 	commitChanged := h.Commit != l.next.commit
 
-	// Space is reserved for buffered records, so their frame can always carry the commit index.
+	// Space is reserved for buffered records, so their frame can always carry the commit index. Without any, an empty frame
+	// must fit into the segment.
 	noFrameForCommit := commitChanged && len(l.content) == 0 && !l.fits(0)
 
 	if noFrameForCommit || l.changesMoreThanCommit(h) {

@@ -77,7 +77,7 @@ func (l *Log) syncJournal() bool {
 //  2. w votes in term 3, and writes commit index 6 to the meta.
 //  3. The meta reaches the disk, and the power fails before the next frame does.
 //  4. The tail's check names the previous hard state, so recovery cannot use it, and reports missing entries on an intact disk.
-//     Worse, it returns 6@1 with commit index 6, and the replica applies an entry that was never committed.
+//     Worse, no frame is corrupt, so it keeps commit index 6. The replica applies 6@1, which was never committed.
 func (l *Log) checkpointBefore(w *replica.Write) error {
 	if !l.tailInJournal || !w.HardStateSet {
 		return nil

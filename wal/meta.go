@@ -2,7 +2,7 @@ package wal
 
 // The meta is the one record that the log overwrites in place. It holds the hard state, the range of segments, and the number
 // of a frame that is known to be durable; format.go has its layout. A power loss may tear a write in place, and a replica that
-// has forgotten its vote could vote twice. So the meta is stored in two files, and the invariant is:
+// has forgotten its vote could vote twice. So the meta is stored in two files, with two copies in each. The invariant is:
 //
 //	A file is written only while the other one is durable.
 //

@@ -16,8 +16,8 @@ import (
 //
 //	step                                          after a crash, the next recovery
 //	copy segment 2 to damaged-log-…02             begins again
-//	write the meta: Missing, last segment 2, cut  finds the corrupt frame again, and removes segment 3 as an orphan
-//	rename segment 3 to damaged-log-…03           finds the corrupt frame again
+//	write the meta: Missing, last segment 2, cut  ends the log at the same frame, and removes segment 3 as an orphan
+//	rename segment 3 to damaged-log-…03           ends the log at the same frame, even if that now looks like a torn write
 //	(the caller) cut segment 2 before the frame   finds an intact log, and Missing in the meta
 //
 // So a crash between the second and third steps costs the copy of segment 3. That is safe, because no recovery ever reads a
@@ -46,7 +46,7 @@ func (r *recovery) quarantine() error {
 	if corrupt.at == 0 {
 		toRename = append([]uint64{corrupt.segment}, corrupt.later...)
 	} else {
-		// The log still needs the frames before the corrupt one.
+		// The log still needs the frames before the corrupt one. The copy includes any blocks that recovery has rebuilt.
 		name := damagedPrefix + segmentName(corrupt.segment)
 		err := r.withRoom(func() error { return writeFile(l.dir, name, r.lastData) })
 		if err != nil {

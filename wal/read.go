@@ -41,7 +41,7 @@ import (
 //
 // Nothing in this file writes to the disk. prepareToAppend acts on the results, which are in the recovery and in the Log:
 //
-//	l.image       the log up to the last frame that was accepted; acceptFrame names two exceptions
+//	l.image       the log up to the last frame that was accepted, and perhaps part of one that acceptFrame has refused
 //	l.next        that frame's header, but with the number and the predecessor that the next frame must have
 //	l.offset      where the next frame begins in the last segment that was read
 //	l.meta.hard   the commit index that is valid for l.image, and Missing
@@ -106,6 +106,7 @@ func (r *recovery) giveUpTail(n uint64, corruption string) error {
 		return err
 	}
 
+	// RepairTail tells the operator that not even the end of the log is known.
 	kind := replica.RepairMissing
 	if missing.Term == core.TermUnknown {
 		kind = replica.RepairTail
@@ -158,6 +159,8 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 			r.noteRepair(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
 		}
 
+		// If the frame is refused, r.rebuilt need not list this segment: it becomes the last one, which prepareToAppend
+		// replaces by the data that is returned here.
 		corruption = r.acceptFrame(n, data, at, content)
 		if corruption != "" {
 			return data, corruption
@@ -285,11 +288,10 @@ func (r *recovery) noteEndOfLog(n uint64, data []byte, at int) {
 		r.staleFrames = true
 	}
 
-	// The rest only decides whether to report a torn write to the operator. That takes a trace of a header that was written
-	// here: one with a wrong checksum, or one that can be rebuilt. The remains of an older segment in a recycled file have
-	// another segment number, and are not reported.
-	//
-	// readFrame returns the fields of a header with this segment and offset even if its checksum is wrong, and otherwise zeros.
+	// The rest only decides whether to report a torn write to the operator. That takes a trace of a header for this segment
+	// and offset, which the old frames in a recycled file are not. There are two kinds of trace: a header with a wrong
+	// checksum, whose fields readFrame returns although it fails, and a header that can be rebuilt. Without either, torn is
+	// zero.
 	torn, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
 	header, found := r.frames().nextHeader(n, data, at) // the first that headersFrom yields
 	if found && int(header.offset) == at {
@@ -307,7 +309,9 @@ func (r *recovery) noteEndOfLog(n uint64, data []byte, at int) {
 //   - zero, if there is no evidence of any durable frame in corrupt.
 //
 // Every header records the last entry of the log after its frame, so the newest header suffices even if all contents are
-// gone. The difficulty is to know whether the newest readable header is the newest that was written.
+// gone. That holds even if its frame truncates entries and was never synced: the result is then the same as if the sync had
+// finished just before the crash. The difficulty is to know whether the newest readable header is the newest that was
+// written.
 func (r *recovery) lastAcknowledged(corrupt *corruptTail, data []byte) (core.EntryID, error) {
 	l := r.log
 
@@ -352,10 +356,11 @@ func (r *recovery) lastAcknowledged(corrupt *corruptTail, data []byte) (core.Ent
 		return unknownEntry, nil
 
 	case l.meta.durable < firstUnusable && newest.number == 0 && !r.endsBeforeCommit():
-		// With the previous case, this excludes all evidence of a durable frame in corrupt. So the corruption is that a segment
-		// which the meta names lacks its first frame, and that the meta does not record that frame. A running log records both
-		// in one write. Only a recovery separates them: it has given up this whole segment, and has stopped before it created
-		// the replacement. That recovery has stored what is missing, and reportMissing keeps it.
+		// No read error, header or commit index shows a durable frame in corrupt, and neither does the meta. No later segment
+		// does either, because a running log records a segment's first frame as durable in the meta that names the segment.
+		//
+		// For the same reason, only an interrupted recovery leaves this state: it has given up a whole segment, and has
+		// stopped before it created the replacement. It has stored what is missing, and reportMissing keeps that.
 		return core.EntryID{}, nil
 
 	case l.meta.phase == phaseClosed && l.meta.durable >= newest.number:
@@ -385,8 +390,9 @@ func (r *recovery) segmentsAfter(n uint64) (list []uint64) {
 	return list
 }
 
-// hasRecordedSize reports whether segment n has the size stored in its first record. It returns false if the first
-// header is unreadable.
+// hasRecordedSize reports whether segment n has the size stored in its first record. It returns false if the first header is
+// unreadable. The record's checksum is not verified: a corrupt size differs from the file's, which only makes the caller more
+// cautious.
 func hasRecordedSize(data []byte, life Life, n uint64) bool {
 	_, ok := readFrame(data, life, n, 0)
 	return ok && len(data) >= vfs.SectorBytes && sizeIn(data[frameHeaderBytes:]) == int64(len(data))

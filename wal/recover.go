@@ -30,15 +30,17 @@ import (
 //	a file that cannot even be opened    fails, because a later attempt may succeed
 //
 // There is one exception. A durable frame passes for a torn write if several of its blocks are corrupt, no later header
-// survives to say that it was durable, and a power loss has also discarded the meta's record of that. Even then, at most the
-// last MiB of the log is affected; see mark.go. If recovery reports missing entries because of an earlier frame, the
-// same can hide the last frames from it, and Missing then omits their entries.
+// survives to say that it was durable, and a power loss has also discarded the meta's record of that. This affects at most
+// the last MiB of the log (mark.go). Missing omits the entries of such a frame even if it is set because of an earlier one.
 //
 // # Steps
 //
-// Recovery can itself crash at any point. So it decides everything in memory first, and it makes Missing durable before it
-// destroys the evidence for it. The phase "cut" says that a recovery has done so, and has not finished, whether or not
-// it had to shorten the log.
+// Recovery can itself crash at any point. So it finds all that is missing before it repairs the log, and it makes Missing
+// durable before it destroys the evidence. The meta has the phase "cut" from that write until step 7, even if no frame was
+// cut off.
+//
+// The log may share a journal with other logs. That may hold its last records, which are called its tail
+// (recover_journal.go).
 //
 //	step                  what it does                                 what a crash after it leaves
 //	1  readMeta           picks the newest meta, and asks the journal  no change
@@ -53,8 +55,9 @@ import (
 //	7  recordBoot         writes the next boot number, and phase open  a recovered log, and orphaned files
 //	8  removeOrphans      removes or sets aside the other files        a recovered log
 //
-// This file has the order of the steps, and steps 5 and 7. The three parts of step 3 are in recover_segments.go. "The journal"
-// is one that the log may share with other logs, and that may hold its last records: its tail. See recover_journal.go.
+// Between steps 4 and 5, beginBoot verifies the entries' digests in memory. A mismatch fails Open, although steps 3 and 4
+// have written. This file has the order of the steps, and steps 5 and 7. The three parts of step 3 are in
+// recover_segments.go.
 //
 // For a new directory, initialize takes the place of steps 2 to 4.
 //
@@ -249,8 +252,8 @@ func (r *recovery) read() (tailApplied bool, err error) {
 		return false, err
 	}
 
-	// The first frame of the log begins the image. If not even that was readable, step 3 creates a new segment, whose first
-	// frame must say that the log starts at the chosen snapshot.
+	// The first frame of the log says where its entries begin, and sets begun. If not even that frame was readable, the log
+	// becomes an empty one that begins at the chosen snapshot, without a hole. Step 3 writes that to a new segment.
 	if !l.image.begun {
 		l.image.begun = true
 		l.image.latest = r.snapshot
@@ -263,7 +266,8 @@ func (r *recovery) read() (tailApplied bool, err error) {
 func (r *recovery) beginBoot() (replica.Opened, error) {
 	l := r.log
 
-	// This verifies the entries' digests, and drops the entries if they end before the snapshot or conflict with it.
+	// usableLog is the log that was read, or an empty one if that cannot be connected to the snapshot. Its method recover
+	// calls replica.Recover, which verifies the digests, and drops entries that end before the snapshot or conflict with it.
 	opened, err := r.usableLog().recover(l.meta.boot+1, l.meta.hard, &r.snapshot.Snapshot)
 	if err != nil {
 		return replica.Opened{}, err
@@ -305,9 +309,9 @@ func (r *recovery) recordMissing() error {
 		return nil
 	}
 	if l.meta.phase == phaseCut {
-		// Step 3b or an interrupted recovery has already written Missing. That value suffices even if this recovery has found
-		// further corruption: Missing names the last entry that was acknowledged, not the place of the corruption, and the
-		// replica has not run since. Step 7 stores any higher value.
+		// Step 3b has stored all findings of this recovery, or an interrupted recovery has stored its own. Missing names the
+		// last entry that was acknowledged, not the place of the corruption, and the replica has not run since. So the stored
+		// value also covers corruption that is new. A higher value in memory is only more cautious, and a crash may lose it.
 		return nil
 	}
 

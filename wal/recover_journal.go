@@ -22,8 +22,8 @@ import (
 //	frame 7, and nothing looks corrupt     reports unknownEntry as missing: acknowledged entries of unknown IDs are gone
 //
 // The meta (the record in the vote files) says how the previous process ended. meta.journal is the ID of the journal that it
-// used, or zero if it closed the log. meta.boot is its boot number, which recovery raises only after all three steps. And
-// meta.phase is phaseCut if it crashed in a recovery, after that had durably stored Missing.
+// used, or zero if it used none or closed the log. meta.boot is its boot number, which recovery raises only after all three
+// steps. And meta.phase is phaseCut if it crashed in a recovery, after that had durably stored Missing.
 
 // askJournal sets r.journalID, and sets r.journalTail if the journal has a tail that no earlier recovery or Close has dealt
 // with. It needs only the meta.

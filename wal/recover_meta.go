@@ -12,9 +12,10 @@ import (
 //
 // The readable copy with the highest number wins. It is either the latest one that any message has mentioned, or a later one
 // that none has, and both are safe. A power loss tears at most one file, so two unreadable files mean corruption. The replica
-// then refuses to start, because it could vote twice. The choice ignores the directory ID in the copies: a vote file that an
-// operator has brought in from another directory wins if its number is higher. Open then returns that directory's term, vote
-// and ID, and takes all segments for corrupt.
+// then refuses to start, because it could vote twice.
+//
+// One other write exists. Log.Mark overwrites the first copy in vote-0, without a sync, to note the last durable frame. It
+// keeps the meta's number, term and vote, so it changes none of the cases below.
 //
 // The invariant is that a file is written only while the other one is durable, and it must hold across crashes too. So recovery
 // first completes the four steps for the meta that it has read. Without that:
@@ -32,6 +33,10 @@ type metaWrite struct {
 
 // readMeta opens the meta files that exist, and reads the newest meta into the log. It leaves the meta's number zero if the
 // directory is new. It writes nothing.
+//
+// It does not defend against a vote file that an operator has brought in from another directory. If that has the higher
+// number, Open returns its term, vote and directory ID, so the replica forgets its own vote, and takes all segments for
+// corrupt.
 func (r *recovery) readMeta() error {
 	l := r.log
 
@@ -63,7 +68,7 @@ func (r *recovery) readMeta() error {
 	r.wasClosed = l.meta.phase == phaseClosed
 
 	if readableCopies == 0 {
-		// initialize creates the second file only after the first is durable, so no crash leaves two unreadable ones.
+		// initialize creates the second file only after the first is durable, so no crash leaves two unreadable files.
 		if existingFiles == len(metaNames) {
 			return &DamageError{metaNames[0], 0, "neither copy of term and vote can be read", nextReplace}
 		}
@@ -106,7 +111,8 @@ func (r *recovery) noteCorruptCopies(name string, data []byte) {
 //	none     7        a power loss has torn vote-0            nothing
 //
 // A file that may not be durable is written again before its sync, because after a failed fsync another one succeeds without
-// writing anything.
+// writing anything. In the first two rows, vote-0 must not be overwritten, because vote-1 may not be durable. It is only
+// synced.
 func unfinishedWrite(files [len(metaNames)][]byte) metaWrite {
 	first, _ := latestMeta(files[0], meta{})
 	second, _ := latestMeta(files[1], meta{})
@@ -126,10 +132,12 @@ func unfinishedWrite(files [len(metaNames)][]byte) metaWrite {
 		return metaWrite{data: first.encode(nil), from: 0}
 	}
 
-	// The first file is unreadable, or it is older, which takes a write that the disk has lost or a file that was put back. The
-	// next meta overwrites it anyway. The second file is durable if a power loss has torn the first, since it was then read
-	// from the disk. The invariant has a gap only if the first was corrupted and the process also ended just before the last
-	// sync: a power loss during this recovery could then tear both files, and the replica would refuse to start.
+	// The first file is unreadable, or older because the disk has lost a write or an operator has put the file back. The next
+	// meta overwrites it, which requires a durable second file. If a power loss has torn the first, the second is durable,
+	// because it was read from the disk.
+	//
+	// That leaves a gap in the invariant: the first file is corrupted, and the process ends just before it syncs the second.
+	// A power loss during this recovery could then tear both, and the replica would refuse to start.
 	return metaWrite{}
 }
 
@@ -147,8 +155,8 @@ func (r *recovery) finishMetaWrite() error {
 			}
 		}
 
-		// A first file that needs no write is still synced. Log.Mark notes the last durable frame in one of its blocks without
-		// a sync, and that write must be complete before the second file is written.
+		// A first file that needs no write is still synced. A write of Log.Mark may be pending in it, and must be complete
+		// before the second file is written.
 		if err := f.Sync(); err != nil {
 			return err
 		}

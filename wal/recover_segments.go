@@ -16,8 +16,9 @@ import (
 //  2. Recovery reads frame 8. The replica regards its whole log as durable, and acknowledges entry 20.
 //  3. The power fails, and frame 8 is gone.
 //
-// An fsync by that recovery would not do: if the first one has failed, the next succeeds without writing anything. Nor would
-// writing the segment again in place, which could tear the frames that are durable. So recovery writes a copy, and renames that.
+// An fsync by that recovery is not enough. The process may instead have ended because its fsync failed, and the next one then
+// succeeds without writing anything. Writing the segment again in place could tear the frames that are durable. So recovery
+// writes a copy, and renames that.
 //
 // The invariant, once prepareToAppend has returned, is that every accepted frame is durable and intact, and that no header of
 // a later frame follows the place of the next one.
@@ -35,6 +36,11 @@ func (r *recovery) prepareToAppend() error {
 	l.next.block = l.meta.block
 	l.next.hardStateSeq = l.meta.hardStateSeq
 	l.next.commit = l.meta.hard.Commit
+
+	// The accepted frames count as durable from here on, although the last ones may become so only below. If quarantine
+	// stores that claim in the meta and a power loss then discards them, the next recovery reports them as missing, which is
+	// safe. The claim may also be lower than the meta's old one, because the same write stores Missing for the frames after
+	// it.
 	l.synced = l.next.number - 1
 
 	// This stores what is missing before any segment changes, and makes the corrupt segment the last one.
@@ -74,6 +80,7 @@ func (r *recovery) prepareToAppend() error {
 		}
 	}
 
+	// If this segment already has its closing frame, nothing fits into it, and the first write begins the next segment.
 	f, err := l.dir.Open(segmentName(last))
 	l.segment = f
 	l.next.segment = last
@@ -126,7 +133,7 @@ func (r *recovery) replaceSegment(n uint64, data []byte) error {
 func (r *recovery) createSegment(n uint64) error {
 	l := r.log
 
-	// However small Options.SegmentBytes is, the segment has space for a few frames like its first.
+	// The segment has the usual size, but at least the space for a few frames like its first.
 	const framesMin = 4
 	size := l.segmentBytes(framesMin * l.firstFrameBytes())
 
@@ -134,11 +141,12 @@ func (r *recovery) createSegment(n uint64) error {
 	if err != nil {
 		return err
 	}
+	// begin writes and syncs the first frame, and then durably renames the file to segment n.
 	return l.begin(f, name, size, n)
 }
 
-// prepareSegment creates the temporary file newName, filled with durable zeros. It is Log.prepare during recovery: there is no
-// file to recycle yet, but a full disk may have expendable ones.
+// prepareSegment creates the temporary file newName, with size bytes of durable zeros. If the disk is full, withRoom removes
+// files that recovery does not need, and tries again.
 func (r *recovery) prepareSegment(size int64) (f vfs.File, name string, err error) {
 	r.log.removeDiscarded()
 	err = r.withRoom(func() (err error) {

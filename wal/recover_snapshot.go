@@ -18,11 +18,16 @@ import (
 //	begun    whether even the first frame was readable
 //	last()   the log's last entry, or the base if it has none
 //	end()    last() or the named snapshot's last entry, whichever is more up to date
+//	holds()  whether an entry is the base or is in the log
 //
-// Normally the named snapshot is intact, and is the choice. If it is unreadable, or the log is incomplete, recovery takes the
-// intact snapshot with the highest index, or the empty one. Any of them is safe, because a snapshot holds only committed entries.
-// The choice is r.snapshot, and r.dropsLog says whether the entries are useless with it. Until recordSnapshot writes both to the
-// log, l.image continues to describe the files.
+// Only a log that has lost frames ends with a hole. Segments are dropped after a compaction or reset, and the records from
+// then on supply the base again. The loss of those frames has been reported already, so a hole adds nothing to what is
+// missing.
+//
+// Normally the named snapshot is intact, and is the choice. If it is unreadable, or the log has lost frames, recovery takes
+// the intact snapshot with the highest index, or the empty one. Any of them is safe, because a snapshot holds only committed
+// entries. The choice is r.snapshot, and r.dropsLog says whether the entries are useless with it. Until recordSnapshot writes
+// both to the log, l.image continues to describe the files.
 //
 // There are two invariants. If the named snapshot is unreadable, core.HardState.Missing covers it and the log after it. And the
 // commit index covers only entries that were committed. That takes two separate corrections (entries are index@term):
@@ -90,6 +95,8 @@ func (r *recovery) giveUpSnapshot(fileIsAbsent bool) {
 	l := r.log
 	named := &l.image.latest
 
+	// In the first two cases, the meta knows what was acknowledged. They precede the third, which must otherwise report
+	// "unknown".
 	var missing core.EntryID
 	switch {
 	case l.meta.phase == phaseClosed && l.meta.durable >= l.next.number-1:
@@ -147,8 +154,9 @@ func (r *recovery) adoptNewestSnapshot() error {
 	return nil
 }
 
-// logConnectsToSnapshot reports whether the log's base fits the chosen snapshot. A log that begins before the snapshot passes;
-// replica.Recover drops it later if it does not contain the snapshot's last entry.
+// logConnectsToSnapshot reports whether the log's base fits the chosen snapshot. A log that begins before the snapshot
+// passes. If it lacks the snapshot's last entry, beginBoot drops it later, through replica.Recover. The commit index stays
+// valid then, because the snapshot covers every committed entry of such a log.
 func (r *recovery) logConnectsToSnapshot() bool {
 	image := &r.log.image
 	switch {
@@ -215,9 +223,12 @@ func (r *recovery) logNamesSnapshot() bool {
 	return r.snapshot.file == named.file && r.snapshot.Same(&named.Snapshot)
 }
 
-// syncAdoptedSnapshot makes the chosen snapshot durable, unless it has no file or the log already names it. The previous process
-// may have crashed before it synced that file. Recovery is about to remove the earlier snapshots, so a power loss would
-// leave none.
+// syncAdoptedSnapshot makes the chosen snapshot durable, unless it has no file or the log already names it. The previous
+// process may have crashed before it synced that file. Recovery is about to remove the earlier snapshots, so a power loss
+// would leave none.
+//
+// An fsync is useless after one that has failed, but a process removes a snapshot whose fsync fails. If it could not, a power
+// loss may yet corrupt the file, and the next recovery reports that like any corrupt snapshot.
 func (r *recovery) syncAdoptedSnapshot() error {
 	if r.snapshot.file == 0 || r.logNamesSnapshot() {
 		return nil
@@ -240,8 +251,9 @@ func (r *recovery) recordSnapshot(start *core.State) error {
 		content = appendLatest(content, &r.snapshot)
 	}
 
-	// A replica without entries appends right after its snapshot, so the log in the files must end there. A log with a hole
-	// needs the reset even if its end is correct: only the reset's record gives the next recovery the term of the base.
+	// A replica that starts without entries appends right after its snapshot, so the log in the files must end there too. A
+	// reset record empties the log, and makes the snapshot's last entry its base. A log with a hole needs one even if its end
+	// is correct, because nothing else gives the next recovery the term of the base.
 	var reset replica.Write
 	startsEmpty := len(start.Entries) == 0 && start.Evicted == nil
 	if startsEmpty && (l.image.hole || l.image.last() != atSnapshot(&r.snapshot.Snapshot)) {
@@ -258,7 +270,8 @@ func (r *recovery) recordSnapshot(start *core.State) error {
 		}
 	}
 
-	// This makes the chosen snapshot the named one. If no reset is needed, reset is the zero Write, which changes no entry.
+	// The image must agree with the frame. apply makes the chosen snapshot the named one, and applies the reset, if there is
+	// one.
 	l.image.apply(&reset, &r.snapshot)
 	l.image.hole = false
 	if err := l.writeFrame(content); err != nil {

@@ -11,22 +11,25 @@ import (
 )
 
 // An orphan is a file that the recovered log does not name. Crashes leave orphans, but so does an operator who mixes files of
-// different times or replicas. The invariant is that recovery removes an intact orphan only if a crash explains it:
+// different times or replicas. An orphan that no crash explains is called unclaimed, and recovery does not remove it:
 //
-//	orphan                                       explanation                         what recovery does
-//	a segment before the first                   a snapshot covers its entries       recycles or removes it
-//	a segment after the last, with one frame     the meta did not name it yet        removes it
-//	the same, with frames that were given up     a recovery has cut it off           removes it
-//	the same, with any other further frames      none: the meta's vote is outdated   fails
-//	a snapshot up to the chosen one              its removal was interrupted         removes it
-//	a later snapshot                             no record named it yet              removes it
-//	the same, beyond the end of a closed log     none: Close removes those           sets it aside
-//	a snapshot of another directory              none                                sets it aside
-//	an unreadable snapshot that the log named    corruption                          quarantines it
-//	any other unreadable snapshot                its writing was interrupted         removes it
+//	orphan                                                 explanation                         what recovery does
+//	a segment before the first                             a snapshot covers its entries       recycles or removes it
+//	a segment after the last, with one frame               the meta did not name it yet        removes it
+//	a segment after the last, with frames given up         a recovery has cut it off           removes it
+//	a segment after the last, with other frames            none: the meta's vote is outdated   fails
+//	a snapshot up to the chosen one                        its removal was interrupted         removes it
+//	a later snapshot, beyond the end of a closed log       none: Close removes those           sets it aside
+//	any other later snapshot                               no record named it yet              removes it
+//	an unreadable or wrong snapshot that the log named     corruption                          quarantines it
+//	any other snapshot of another directory                none                                sets it aside
+//	any other unreadable snapshot                          its writing was interrupted         removes it
 //
-// Nothing depends on a snapshot that no record names: the log is compacted, and a leader's snapshot is acknowledged, only after
-// that record. The two kinds of orphan that no crash explains are called unclaimed.
+// Removing a later snapshot is safe, because nothing depends on one that no record names: the log is compacted, and a
+// leader's snapshot is acknowledged, only after that record.
+//
+// The protection has a gap. Recovery marks the log as open before it deals with the orphans. After a crash in between, the
+// next one cannot tell that the log was closed, and removes a snapshot beyond its end.
 //
 // checkUnclaimed looks for unclaimed segments before recovery writes anything, and removeOrphans does the rest as its last step.
 // If the disk is full in between, withRoom removes some orphans early; those are called expendable.
@@ -44,6 +47,7 @@ func (r *recovery) checkUnclaimed() error {
 			l.shared.lastFile = max(l.shared.lastFile, n)
 		}
 
+		// In phaseCut, an unfinished recovery may have cut off the later segments, so their frames prove nothing.
 		n, ok := segmentNumber(name)
 		if !ok || n <= l.meta.lastSegment || l.meta.phase == phaseCut {
 			continue
@@ -53,9 +57,10 @@ func (r *recovery) checkUnclaimed() error {
 			return err
 		}
 
-		// A segment gets its second frame only after the meta names it, so such a frame shows that there was a later meta. The
-		// exception is a segment that a recovery has cut off. While that recovery is unfinished, the meta has phaseCut (see
-		// above). If it has stored its boot number and crashed before removeOrphans, the frames are of an earlier boot.
+		// A segment gets a frame after its first, which is at offset zero, only once a meta names it. So such a frame shows
+		// that there was a later meta, unless a recovery has cut the segment off and crashed just before removeOrphans. That
+		// recovery has stored a new boot number, which is higher than that of any frame in the segment. An outdated meta has
+		// the boot number of those frames, or a lower one.
 		for f := range r.frames().headersFrom(n, data, l.block) {
 			if f.offset > 0 && f.boot >= uint64(l.meta.boot) {
 				return &DamageError{metaNames[0], 0, "it is older than " + name,
@@ -106,7 +111,7 @@ func (r *recovery) removeEarly(name string) error {
 	}
 
 	// An intact earlier snapshot stays. The record that names the chosen one may be only in the page cache, and after a power
-	// loss the log would name the earlier one again. That leaves the unreadable snapshots and the later ones.
+	// loss the log would name the earlier one again. An unreadable snapshot is useless, and no record names a later one.
 	s, err := r.log.verify(n)
 	if err == nil && s.Index <= r.snapshot.Index {
 		return nil

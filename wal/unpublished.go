@@ -8,11 +8,15 @@ import (
 // A snapshot file is unpublished until a record in the log names it. Some never are: a save or a transfer fails, a later save
 // replaces the file, or the log is closed first. Nothing depends on such a file, so it may be removed at any time.
 //
-// The invariant is that a cleanly closed log has no unpublished snapshot beyond its end. If the log ends at entry 90, recovery
-// takes a snapshot at 100 for one that an operator has brought in, and sets it aside; see unclaimed.go.
+// Close removes the unpublished snapshots beyond the end of the log. If a cleanly closed log ends at entry 90, recovery takes
+// a snapshot at 100 for one that an operator has brought in, and sets it aside; see unclaimed.go.
+//
+// Only the removals by Close are synced here. An earlier one becomes durable with the next sync of the directory, if there is
+// any. So a power loss may bring a file back even after Close. Recovery then sets it aside, which costs only disk space.
 
-// removeUnpublished removes snapshot file n, which this process has written and will not publish. If that fails, the file
-// becomes a leftover, and RemoveObsolete tries again. So does Close, which must also make the removal durable.
+// removeUnpublished removes snapshot file n, which this process has written and will not publish. It does not sync the
+// directory. If the removal fails, it lists the file twice: as obsolete, so that RemoveObsolete tries again, and as a
+// leftover, so that Close does.
 func (l *Log) removeUnpublished(n uint64) error {
 	err := l.dir.Remove(snapshotName(n))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -23,8 +27,9 @@ func (l *Log) removeUnpublished(n uint64) error {
 	return err
 }
 
-// removeUnpublishedAtClose durably removes the leftovers, and a saved snapshot beyond the end of the log, as remains when its
-// publication waits for disk space. A saved snapshot within the log is only forgotten: the next recovery removes it.
+// removeUnpublishedAtClose durably removes the leftovers, and the snapshot that was saved last, if that is unpublished and
+// beyond the end of the log. The log may end before it if the write of its last entries still waits for disk space, and the
+// publication waits behind that. A saved snapshot within the log is only forgotten: the next recovery removes it.
 func (l *Log) removeUnpublishedAtClose() error {
 	release := l.guard()
 	files := l.shared.leftovers

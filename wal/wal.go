@@ -49,9 +49,10 @@ type Options struct {
 	// Lock, if set (for example to a *sync.Mutex), allows other goroutines to call SaveSnapshot, ReadSnapshot and
 	// OpenSnapshot concurrently with the owner's calls. It is held only briefly.
 	Lock Locker
-	// Background, if set, runs task on another goroutine, and returns a function that waits for it. The log then
-	// preallocates each new segment while the previous one fills up, and records what is durable, without stalling a
-	// write. The directory must be safe for concurrent use. Without Lock, about one write in each MiB still waits for that record.
+	// Background, if set, runs task on another goroutine, and returns a function that waits for it. The log then preallocates
+	// each new segment while the previous one fills up, and notes in the vote files what is durable, without stalling a
+	// write. The directory must be safe for concurrent use. Without Lock, the log cannot pass a further note to a running
+	// task, so about one write in each MiB still waits for that task.
 	Background func(task func()) (wait func())
 	// CheckDiscard, if set, is called before Open records entries as missing because a segment or the snapshot is
 	// missing or corrupt. Only a leader can end that state afterwards. It gets the file's name, and a state with the latest
@@ -109,7 +110,7 @@ type Log struct {
 	synced        uint64 // the number of the last durable frame
 	content       []byte // the buffered records, which become the next frame
 	commitChanged bool   // next.commit is in no frame or meta yet, so a frame is due even without records
-	frameBuffer   []byte // for encoding a frame; content may lie within it, so no other frame may be written first
+	frameBuffer   []byte // for encoding a frame; content may be a part of it, see writeBuffered
 
 	// The segments (segment.go). The log consists of those from meta.firstSegment to meta.lastSegment.
 	segment  vfs.File       // the last one, which takes the next frame
