@@ -12,20 +12,27 @@ import (
 // responses. Elsewhere Blocked means "I may soon stop taking entries", and Unfit "I cannot take over leadership". From a learner
 // whose promotion is planned, the leader reads them together (joining.go):
 //
-//	flags        meaning for the promotion
-//	Blocked      wait
-//	both         wait, unless the other voters can serve clients without me and I displace no healthy one
-//	Unfit, none  do not wait for me
+//	Blocked   Unfit    meaning for the promotion
+//	set       clear    wait
+//	set       set      wait, unless the other voters can serve clients without me and I displace no healthy one
+//	clear     either   do not wait for me
 //
-// A learner that is behind chooses among these by its applyState (apply_rounds.go), and by what the plan does to the quorum:
+// The flags are chosen in two steps. First the state machine calls for some (applyFlags). If the learner is behind, they depend
+// on its applyState (apply_rounds.go), and on what the plan does to the quorum (planEffect):
 //
-//	                   applyMeasuring   applyLagging   applyNotGaining
-//	planSameQuorum     Blocked          both           Unfit
-//	planLargerQuorum   Blocked          Blocked        Unfit
-//	planNewMajority    Blocked          Blocked        Blocked
+//	                   applyMeasuring        applyLagging   applyNotGaining
+//	                   (too early to tell)   (far behind)   (cannot catch up under this load)
+//	planSameQuorum     Blocked               both           Unfit
+//	planLargerQuorum   Blocked               Blocked        Unfit
+//	planNewMajority    Blocked               Blocked        Blocked
 //
-// A voter that is still behind after its promotion says both, in their ordinary meanings. applyFlags is this table. None of it
-// affects safety, and all of it needs Config.ExtendedResponses.
+// A voter that is still behind after its promotion says both, in their ordinary meanings.
+//
+// Then the disk has its say. Storage that blocks the replica, as a full disk or a restore does, adds Blocked (Raft.blocked). A
+// disk that is too slow for a leader adds Unfit (saysUnfit). The invariant is that, under a planSameQuorum, a learner says both
+// only if the table does and its storage does not block it, because only under that plan can both get it promoted.
+//
+// None of this affects safety, and all of it needs Config.ExtendedResponses.
 //
 // # Example
 //
@@ -111,13 +118,13 @@ func (r *Raft) applyFlags() responseFlags {
 	}
 }
 
-// saysUnfit returns the Unfit flag of a response. cannotLead is set if something other than the state machine, such as a slow
-// disk, keeps this replica from taking over leadership.
+// saysUnfit returns the Unfit flag of a response. cannotLead is set if this replica could not win an election in time
+// (mayTakeOver), for example with a slow disk. A learner whose promotion is planned may campaign, so being one does not set it.
 func (r *Raft) saysUnfit(cannotLead bool) bool {
 	flags := r.applyFlags()
 	if r.awaitsPromotion() && r.plansSameQuorum() && r.blocked() {
-		// Adding Unfit to Blocked can get this learner promoted, so here only the table may add it, and a slow disk must not.
-		// A learner that its storage blocks, for example with a full disk or a restore, always waits.
+		// The response says Blocked, because of the table or of storage, and adding Unfit can get this learner promoted. So
+		// cannotLead is ignored, and the table's Unfit stands only if storage does not block the learner.
 		return flags.unfit && !r.blockedByStorage()
 	}
 	return cannotLead || flags.unfit

@@ -127,7 +127,7 @@ func (r *Raft) advanceApplyRounds(a *AppendEntries) {
 		// includes the latest configuration, which plans the promotion.
 		*u = applyRounds{target: max(commit, c.Index), first: true, sample: gainSample{applied: applied, commit: commit}}
 	case commit < r.log.commitIndex:
-		// The append is late, or from such a leader. A round up to its commit index would be short and prove nothing.
+		// The append is late, or its leader is new and has too low a commit index. A round up to that would prove nothing.
 		return
 	case applied >= u.target:
 		// The round ends, and the next one begins.
@@ -156,7 +156,8 @@ func (r *Raft) judgeGain(commit Index) {
 		// The sample is too recent for a verdict.
 	case now.applied <= u.sample.applied:
 		// The state machine hangs, or is still applying one batch of up to Limits.ApplyBytes. Not gaining can allow a promotion,
-		// which a hung state machine must not get. So the verdict is postponed until the host reports progress.
+		// so a hang must not cause that verdict. The previous verdict stands until the host reports progress, even if it was
+		// notGaining: a learner that hangs after that verdict can still be promoted.
 	default:
 		done := now.applied - u.sample.applied
 		added := commit - min(commit, u.sample.commit)

@@ -16,8 +16,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // stored.base+1, or zero if the backlog is empty. stored.go shows these positions among the others.
 //
 // The invariant is that stored.base never passes stored.compacted, and never passes an entry that a peer still needs and can
-// get. There are two exceptions: a peer that has been silent for two election timeouts, and a peer that has acknowledged nothing
-// to this leader, which is assumed to need only the entries from Next on.
+// get. There are two exceptions: a peer that has been silent for two election timeouts, and a peer in state Probe that has
+// acknowledged nothing to this leader, which is assumed to need only the entries from Next on.
 //
 // Safety does not depend on the backlog, because the snapshot covers all of it. A peer whose entries are trimmed gets the
 // snapshot. So does one whose entries storage has given up, because the fetch fails.

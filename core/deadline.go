@@ -6,7 +6,14 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //
 // The core has no queue of timers. Each timer is a counter that a tick function advances and compares with a limit. So this file
 // has one function for each tick function that can act. Its comment lists the conditions under which the tick function acts, and
-// its code finds the earliest tick at which one of them can hold.
+// its code finds the earliest tick at which one of them can hold:
+//
+//	role        tick function                 deadline
+//	any         handleTick itself             jitterDeadline
+//	any         tickTransfer, tickDisk        transferDeadline, diskDeadline
+//	follower    tickFollower, tickForwarded   followerDeadline, forwardedDeadline
+//	candidate   tickCandidate                 candidateDeadline
+//	leader      tickLeader                    leaderDeadline, peersDeadline
 //
 // The invariant is that, without another input, the ticks before the deadline cause no message, write, event, answer or change of
 // role. A deadline that is too early only wakes the host for nothing. One that is too late delays a heartbeat or an election.
@@ -14,8 +21,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // For example, an idle leader has a heartbeat interval of 5 ticks and an election timeout of 30. Its last heartbeat was 2 ticks
 // ago, and one peer has been silent for 29. The heartbeat is due in 3 ticks and CheckQuorum in 1, so the deadline is 1.
 //
-// The tick functions that are not named below only count. Either a listed condition reads their counters, or only another input
-// does. For example, the age of a snapshot chunk needs no deadline, because only a response makes the leader repeat a chunk.
+// All other tick functions only count. Either a listed condition reads their counters, or only another input does. For example,
+// the age of a snapshot chunk needs no deadline, because only a response makes the leader repeat a chunk.
 //
 // Three limits recur:
 //
@@ -65,9 +72,12 @@ func (r *Raft) NextDeadline() uint32 {
 // deadline is the number of ticks until the earliest of several timers.
 type deadline struct{ ticks uint32 }
 
-// at adds a timer that has run for elapsed ticks and fires at due. It ignores a timer that is past due: that has either fired, or
-// waits for a further condition, and would otherwise wake the host with every tick. If an input can make that condition true,
-// the caller must test it, and call nextTick.
+// at adds a timer that has run for elapsed ticks, and fires when it has run for due. It ignores a timer that is past due, which
+// would otherwise wake the host with every tick. A timer can be past due for three reasons:
+//
+//   - It has fired.
+//   - InputPatience or InputConfigure has lowered its limit. Both end with a tick of length zero, so it has fired then too.
+//   - It waits for a further condition. If an input can make that true, the caller must test it, and call nextTick.
 func (d *deadline) at(elapsed, due uint32) {
 	if elapsed < due {
 		d.ticks = min(d.ticks, due-elapsed)
@@ -189,6 +199,9 @@ func (r *Raft) forwardedDeadline(d *deadline) {
 // delayTicks is a random wait after a pre-vote that took long to win, which keeps several such winners from splitting the vote.
 // awaitsVotes lets a candidate outlast its election timeout while it expects to win, because the votes may only be waiting for
 // the voters' disks. It ends with a rejection that makes winning doubtful, or when electionElapsed reaches stallTicksMax.
+//
+// The first row has no early return here, because a deadline may be too early. It only guards the call of nextTick, which would
+// otherwise wake the host with every tick until the write is done.
 func (r *Raft) candidateDeadline(d *deadline) {
 	c := &r.candidate
 	if c.delayTicks > 0 && r.mayCampaign() {

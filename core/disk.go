@@ -167,7 +167,7 @@ func (r *Raft) noteDurableWrite() {
 	took := d.waitTicks
 	if took >= r.stallTicks() {
 		// A stall says little about the next write, so it counts as one election timeout, however long it was. That is
-		// enough to make the disk slow for the next few writes.
+		// enough to make the disk slow for the next few writes, although a wait just short of a stall can count for more.
 		took = min(took, r.cfg.ElectionTicks)
 	}
 

@@ -18,15 +18,18 @@ import (
 //
 // # Which decision uses which fact
 //
-// The facts are the fields of peerHealth, below. This file makes the two decisions that ask for a quorum of healthy voters:
+// The facts are the fields of peerHealth, below. This file makes the decisions that ask for a quorum of healthy voters:
 //
-//	decision                     a voter counts if it is   unless it is
-//	keep leading (CheckQuorum)   active
-//	append a new configuration   active, and heard (1)     missing, or stoppedStoring
+//	decision                         a voter counts if it is   unless it is
+//	keep leading (CheckQuorum)       active
+//	begin a membership change        active                    missing, or stoppedStoring
+//	the same, if a voter is missing  active and heard          missing, or stoppedStoring
+//	continue a plan                  active and heard          missing, or stoppedStoring
 //
-//	(1) For the first configuration of a change, only if some voter is missing entries.
+// A change that adds a voter first adds it as a learner. The rest of the change, the plan, waits in the configuration until that
+// learner has caught up. Until then the learner is a planned voter (Configuration.Promotes).
 //
-// The two differ because their mistakes have different costs. A leader that steps down in error interrupts every client, so
+// The rows differ because their mistakes have different costs. A leader that steps down in error interrupts every client, so
 // CheckQuorum gives a peer the benefit of every doubt. A configuration without a working quorum can stop the cluster until a
 // replica returns, so a change gives almost none.
 //
@@ -143,11 +146,12 @@ func (r *Raft) PeerStuck(id ReplicaID) bool {
 		return false
 	}
 	if !c.Votes(id) && !c.Promotes(id) {
-		return false // any other learner always says Unfit, because it may not campaign
+		return false // any other learner always says Unfit, because only present and planned voters may campaign
 	}
 
-	// A peer with a full or hung disk says Unfit, with one exception. If its promotion would not enlarge the quorum, a learner
-	// that says Blocked leaves Unfit clear, because the two together could get it promoted. Blocked is then its report.
+	// A peer with a full or hung disk says Unfit, with one exception. Under a plan that keeps the size of the quorum and enough
+	// voters for one (plansSameQuorum), a planned voter says Blocked and Unfit together to mean "I only lag in applying, so you
+	// may promote me". If its storage blocks it, it must not be promoted, so it says Blocked alone. That counts as its report.
 	p := r.peer(id)
 	blockedLearner := p.Blocked && c.Promotes(id) && r.plansSameQuorum()
 	reportsTrouble := p.Unfit || blockedLearner

@@ -64,7 +64,7 @@ func (r *Raft) maybeTransferToPreferred(out *Ready) {
 	}
 
 	if target != r.preference.target {
-		// The failures of another voter say nothing about this one.
+		// The count of attempts starts over for a new target. This first attempt has still waited out the old target's backoff.
 		r.preference = preference{target: target}
 	}
 	r.preference.attempts++

@@ -11,6 +11,9 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // The invariant is Match < Next: the leader never goes back to entries that the peer has acknowledged. Nothing in this file
 // changes Match, so a wrong decision here costs time or bandwidth, but cannot commit an entry.
 //
+// A peer is Busy once it has accepted only part of a probe, because too many of its entries wait for its state machine. It would
+// reject a window of further appends, so it stays in state Probe.
+//
 // A response, which the code calls a, has three positions. Elsewhere, a plain Match is the leader's p.Match.
 //
 //	a.Prev    The index that the append followed. Unless the append is rejected, the logs match there, durably or not.
@@ -48,7 +51,7 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //
 //	the peer has been silent for an election timeout   Send only bare heartbeats, until it responds.
 //	otherwise, the entry is in storage                 Send a bare heartbeat, fetch the entry, and then probe.
-//	otherwise (Next <= sendableBase)                   Send a snapshot.
+//	otherwise: it is gone (Next <= sendableBase)       Send a snapshot.
 //
 // # A Busy peer may stay Busy
 //
@@ -58,12 +61,13 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // keeps up with the log, provided that its unacknowledged entries fit into one probe (Limits.MessageBytes).
 
 // noteProbeAccepted decides whether the probing of p ends with a response that is not a rejection. The caller has already
-// raised p.Match to a.Match, and p.Next past it, if they were lower. advanced is whether p.Match rose.
+// raised p.Match to a.Match, and p.Next past it, if they were lower. advanced is whether p.Match rose. It matters only under the
+// earlier rules that skip case 3, where any rise can end the probing.
 func (r *Raft) noteProbeAccepted(p *progress.Progress, a *AppendEntriesResponse, advanced bool) {
 	// Case 1: the logs match at the probed index, which is not durable on the peer yet: a.Prev = Next-1 > Match. For example,
 	// the peer has entries up to 8, of which 5 are durable, and answers a heartbeat after 8 with a.Match 5. The leader pipelines
 	// from 9. Waiting for Match 8 would tie replication to a slow disk, and pipelining from 6 would send 6-8 again.
-	// Agreed tests that condition, and that the peer is not Busy.
+	// Agreed only tests: a.Prev == Next-1 && a.Prev > Match && !Busy.
 	if p.Agreed(a.Prev) {
 		p.StreamOn() // enters Replicate, and keeps Next
 		return
@@ -85,14 +89,14 @@ func (r *Raft) noteProbeAccepted(p *progress.Progress, a *AppendEntriesResponse,
 		return
 	}
 
-	// From here on, a.Match = Match = Next-1.
+	// From here on, under the current rules, a.Match = Match = Next-1. Probed tells the last two cases apart.
 	//
-	// Case 4: a probe is in flight, and the acknowledgement ends before ProbeLast. For example, the probe has entries 5-9, and
-	// the peer accepts only 5-6, because too many of its entries wait for its state machine. It would reject a window of further
-	// appends. So Probed sets Busy and returns false, and the next heartbeat brings a probe from 7. A response to an earlier
-	// append can look the same, because Probed tests only that ProbeSent is set and that a.Match < ProbeLast.
+	// Case 4: a probe is in flight (ProbeSent), and a.Match < ProbeLast. For example, the probe has entries 5-9, and the peer
+	// accepts only 5-6. Probed sets Busy and returns false, and the next heartbeat brings a probe from 7. A response to an
+	// earlier append can look the same.
 	//
-	// Case 5: the peer has acknowledged the whole probe, or none is in flight. The leader pipelines from Match+1.
+	// Case 5: the peer has acknowledged the whole probe, or none is in flight. Probed returns true, and the leader pipelines from
+	// Match+1.
 	complete := p.Probed(a.Match, advanced)
 	if complete {
 		p.BecomeReplicate()
@@ -115,8 +119,8 @@ func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
 		p.Window.BackOff()
 	}
 
-	// Refused ignores the rejection unless it meets the table's condition, of which it omits only a.Prev < Next, tested above.
-	// It then probes where the hint suggests, but at most at a.Prev, so that Next falls, and at least at Match+1.
+	// Refused tests the rest of the table's condition. If that holds, the peer enters Probe with
+	// Next = max(Match+1, min(a.Prev, nextAfter(a.Hint))). So Next follows the hint, always falls, and stays above Match.
 	p.Refused(a.Prev, r.nextAfter(a.Hint))
 }
 
@@ -124,8 +128,12 @@ func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
 // term are both at most those of hint. Terms never fall along a log, so no later entry can match. If this log no longer
 // has such an entry, the result is at most sendableBase, and the peer needs a snapshot.
 func (r *Raft) nextAfter(hint EntryID) Index {
-	// Each conflict method looks for that entry in one part of the log: in memory, or in storage. If hint precedes the part,
-	// it returns hint. If every term in the part is too high, it returns the base of the part.
+	// The log is searched backwards: first its part in memory, then the older part that is only in storage (stored.runs), if any.
+	// The base of a part is the entry just before it. Each conflict method returns:
+	//
+	//	hint itself   if hint precedes the base
+	//	the base      if no entry after the base qualifies; the base's own term may be too high as well
+	//	that entry    otherwise
 	candidate := r.log.conflict(hint)
 	precedesMemory := hint.Index < r.log.base.Index || candidate.Term > hint.Term
 	if precedesMemory && len(r.stored.runs) > 0 {

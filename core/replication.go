@@ -177,8 +177,8 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 			r.fetch(p.ID, p.Next, out)
 
 		case p.Busy:
-			// The peer's state machine lags, so it gets one probe with each heartbeat; see probe.go. The response to entries
-			// waits for the peer's disk. Without the empty append, a slow disk could cost the leader its CheckQuorum.
+			// The peer's state machine lags, so it stays in state Probe and gets one probe with each heartbeat. The response to
+			// entries waits for the peer's disk. Without the empty append, a slow disk could cost the leader its CheckQuorum.
 			r.sendAppend(p, nil, out)
 			p.ProbeSent = false
 			r.sendEntries(p, out)

@@ -59,7 +59,7 @@ func (c *Config) discountsPartialTick() bool { return c.follows(rulesOfV04) }
 func (c *Config) changesNeedProvenQuorum() bool { return c.follows(rulesOfV04) }
 
 // releasesSnapshotBeforeAdopting reports whether a leader releases an older snapshot that has no receiver before it adopts a
-// new one. Under earlier rules, the older snapshot can still occupy the place that the previous one needs.
+// new one. Under earlier rules, it can keep that one instead of the one that a peer is still receiving.
 func (c *Config) releasesSnapshotBeforeAdopting() bool { return c.follows(rulesOfV04) }
 
 // limitsRetransmission reports whether a leader ignores the responses to appends that it sent before it last went back, and
@@ -121,7 +121,7 @@ func (c *Config) campaignsWithSurvivingLog() bool { return c.follows(rulesOfV08)
 func (c *Config) truncationAwaitsTerm() bool { return c.follows(rulesOfV08) }
 
 // yieldsIfSnapshotCannotHelp reports whether a leader steps down if a voter that it needs cannot store its snapshot, or if it
-// has none for that voter. Under earlier rules, it keeps leading, and Raft.ahead is not part of the state's hash.
+// has none for that voter. Under earlier rules, it keeps leading, and the state's hash omits Raft.ahead (resume.go).
 func (c *Config) yieldsIfSnapshotCannotHelp() bool { return c.follows(rulesOfV08) }
 
 // heartbeatSparesSnapshot reports whether a response that shows a long enough log makes the leader probe that log. Under

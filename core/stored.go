@@ -17,7 +17,7 @@ import (
 //	     ├──── backlog ─────┼─────────────────┴───────────────┤                   │
 //	     ├───────────────── only in storage ──────────────────┼──── in memory ────┤
 //
-// An entry leaves in three steps, each of which moves one position to the right:
+// An entry leaves in three steps. In each, the boundary in parentheses moves to the right, past the entry:
 //
 //  1. It is dropped from memory (log.base), by an eviction or by a compaction. Afterwards the core keeps only its term.
 //  2. It is compacted (stored.compacted). A snapshot covers it, so storage need not recover it after a restart. A leader asks
@@ -141,7 +141,8 @@ func (r *Raft) LogBytesAfter(i Index) uint64 {
 //
 // It is usually the index before the oldest entry that the core knows. But lead.unsendable, which is otherwise zero, can raise
 // it. If the fetch of entry 650 fails, handleFetched sets that to 650, so that the leader does not try the read again.
-// InputResync sets it to force a snapshot on a peer.
+// InputResync sets it to force a snapshot on a peer. It applies only to entries that are not in memory, so it never exceeds
+// log.base, and adds nothing if there are no runs.
 func (r *Raft) sendableBase() Index {
 	if len(r.stored.runs) == 0 {
 		return r.log.base.Index
@@ -167,9 +168,10 @@ func (r *Raft) handleEvict(bytes uint64, out *Ready) {
 		return
 	}
 
-	// The last such entry stays too, for a state machine that has its own disk. Its host takes snapshots without data ("markers")
-	// one entry before the last applied one. That leaves a higher index for a snapshot with data, should a peer need one, because
-	// the core adopts only a later snapshot. The term and digest at the marker's index must still be in memory.
+	// The last such entry stays too, so that the host can still take a snapshot just before it: that needs the term and digest
+	// there, which are known from log.base on. A host whose state machine has its own disk does so. If it has applied 100, it
+	// takes a snapshot without data at 99. The core adopts only a later snapshot, so 100 stays free for one with data, should a
+	// peer need that.
 	mayDropTo := appliedAndDurable - 1
 
 	// The entries after this index fit into the given number of bytes.
@@ -221,8 +223,8 @@ func (r *Raft) compactTo(to Index, out *Ready) {
 	}
 	r.dropFromMemory(to)
 
-	// The caller chooses how much stays in memory, so it passes at least log.base. An eviction may have moved that past the
-	// snapshot, as in the picture, where to is 1000. Storage must keep 901-1000, which the snapshot does not cover.
+	// Storage may drop only what the snapshot covers. After an eviction, to can be later than the snapshot: in the picture, a
+	// compaction that leaves memory as it is has to = log.base = 1000, and storage must keep 901-1000.
 	covered := min(to, r.snapshot.Index)
 	if covered > compacted {
 		out.Compact = covered
@@ -233,7 +235,11 @@ func (r *Raft) compactTo(to Index, out *Ready) {
 }
 
 // resumeStored sets up the stored part of the log at startup, when the log in memory is still empty. No backlog survives a
-// restart, so the runs begin at the snapshot.
+// restart, so the log begins in one of two places, and everything before that counts as compacted:
+//
+//	st.Evicted   the log begins after                           only in storage
+//	nil          log.base, which is at most the snapshot        nothing
+//	set          the snapshot, which is earlier than log.base   the entries between those two
 func (r *Raft) resumeStored(st *State) {
 	s := &r.stored
 	if r.cfg.Fetches {

@@ -142,7 +142,7 @@ func (r *Raft) retryFailedInstall(p *progress.Progress, out *Ready) {
 }
 
 // repeatChunk rewinds the stream if the chunk at Offset is overdue, and otherwise does nothing. No tick calls it, only responses
-// do, so a follower that is down gets no repetitions.
+// do, so a follower that is down gets no repetitions. The leader's ticks only advance AgeTicks.
 func (r *Raft) repeatChunk(p *progress.Progress, out *Ready) {
 	s := &p.Stream
 	if s.AgeTicks < r.chunkTicks(s) {

@@ -16,7 +16,7 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // Window is zero at first and after a rewind, which thus allows one chunk. It is resized from samples. A sample is the bytes
 // that are in flight when it begins, and ends when they are all acknowledged, about one round trip later. The new window is what
 // the follower receives in two round trips and a heartbeat interval, at the sample's rate. If a sample of several chunks took no
-// longer than one chunk does, the link is far from full, and the window is twice that.
+// longer than one chunk does, the link is far from full, and that size is doubled.
 //
 // # Example
 //

@@ -13,10 +13,13 @@ package core
 //  2. The leader has no working quorum, however long it waits (leaderCanCommit).
 //  3. The other voters may have one without it (othersCanCommit).
 //
-// The last two are hypothetical tallies, and each gives its own side the benefit of the doubt. Both speak of the next entry,
-// which is the first uncommitted entry of the leader's term (and unrelated to Progress.Next). A voter is inactive if CheckQuorum
-// does not count it. It declines if its responses say Unfit, as they do once its disk has stalled. The leader cannot tell that
-// from the other reasons to decline, such as a new voter's lag in applying, and assumes the stall.
+// The last two are hypothetical tallies. The first counts every voter that is still catching up, and the second every voter
+// that may only be cut off from this leader. They use these terms:
+//
+//	next entry   The first uncommitted entry of the leader's term. It is unrelated to Progress.Next.
+//	inactive     CheckQuorum does not count the voter.
+//	declines     The voter's responses say Unfit, as they do once its disk has stalled. The leader cannot tell that from the other
+//	             reasons to decline, such as a new voter's lag in applying, and assumes the stall.
 //
 // # Example
 //
@@ -111,7 +114,7 @@ func (r *Raft) leaderCanCommit(failedSnapshot ReplicaID) bool {
 			// The entry does not reach it, or its disk may have stalled.
 			return false
 		case id == failedSnapshot || r.lacksSnapshotFor(id):
-			// It needs a snapshot first, and gets none from this leader.
+			// It needs a snapshot first, and has failed to store this leader's, or this leader has none for it.
 			return false
 		default:
 			// It is catching up.
@@ -136,8 +139,8 @@ func (r *Raft) othersCanCommit() bool {
 			// It may be healthy, and cut off only from this leader.
 			return true
 		case h.hasNextEntry && (!h.declines || h.hasWholeLog):
-			// Its disk works. One that declines while it has entries left to store may have hung just after the next entry.
-			// Counting it would give up the reads for a quorum that does not exist.
+			// It has stored the next entry, and nothing suggests that its disk has hung since: it does not decline, or it has
+			// nothing left to store. Counting a voter whose disk has hung would give up the reads for no working quorum.
 			return true
 		case r.lacksSnapshotFor(id):
 			// Another leader may have a snapshot for it. But with missing entries, it may be unable to elect that leader.
@@ -151,6 +154,10 @@ func (r *Raft) othersCanCommit() bool {
 
 // lacksSnapshotFor reports whether a peer needs a snapshot that this leader cannot provide without a further commit. If that
 // commit needs the peer, each would wait for the other forever.
+//
+// p.Next is the first entry that the peer needs. A snapshot transfer sets it to p.Match+1, so a peer that is receiving a
+// snapshot still needs one. Only the latest snapshot is judged: a peer halfway through an older one can count as lacking. Its
+// chunks reset noCommitTicks, so shouldYield does not act on that while the transfer advances.
 func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
 	p := r.peer(id)
 	base := r.sendableBase() // the leader can send only the entries after this index
@@ -165,9 +172,9 @@ func (r *Raft) lacksSnapshotFor(id ReplicaID) bool {
 	// The latest snapshot helps if it can be read, has data (a marker has none), and leaves no gap before those entries.
 	usable := !r.unreadable && !r.snapshot.IsMarker() && r.snapshot.Index >= base
 
-	// The host can take a new snapshot only at a committed entry after the latest snapshot. r.ahead is normally zero. It is set
-	// if a persistent state machine has started with entries applied that the log did not have, and is the last of those. A
-	// snapshot of that state machine includes them, so none can be taken until that index is committed.
+	// The host can take a new snapshot only of committed entries, and it must be later than the latest. r.ahead is zero, unless
+	// a state machine with its own disk was ahead of the log at startup. If it had applied 50 and the log ended at 45, r.ahead is
+	// 50: a snapshot of that state machine includes entry 50, so it must wait until the commit index is 50.
 	replaceable := r.log.commitIndex > r.snapshot.Index && r.log.commitIndex >= r.ahead
 	return !usable && !replaceable
 }

@@ -13,7 +13,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // invariants of its own:
 //
 //   - A leader that has sent a TimeoutNow serves no read from its lease for the rest of its term.
-//   - A transfer ends within failureTicks, which is an election timeout plus the patience that the host has asked for.
+//   - A transfer ends within failureTicks, which is an election timeout plus the patience that the host has asked for. If a
+//     request replaces a transfer by priority with one to another target, that time starts over.
 //   - Each request of the host gets exactly one answer, under its tag. A transfer has at most one such caller.
 //
 // # Example
@@ -197,6 +198,7 @@ func (r *Raft) possibleTarget(id ReplicaID) bool {
 
 // sendTimeoutNow asks the target to campaign, if it has stored the whole log. Until it has, each of its acknowledgements leads
 // here again. The target is still among a leader's peers, because the configuration does not change during a transfer.
+// The log does not grow meanwhile: proposals are refused, and appendAfter withholds its no-ops.
 func (r *Raft) sendTimeoutNow(out *Ready) {
 	t := &r.transfer
 	if r.role != RoleLeader {
