@@ -268,6 +268,23 @@ func TestLaggingLearnerWaitsIfAnyDroppedVoterIsHealthy(t *testing.T) {
 	}
 }
 
+// Of five voters, one replays and two are dead. Only two could answer for the next replacement, so it waits.
+func TestSilentVoterDoesNotAnswerForALaggingLearner(t *testing.T) {
+	c := newLoadedCluster(t, 5, 1000)
+	c.crash(5)
+	if !c.promotes(c.replace(5, 2*steadyLoad), 20) {
+		t.Fatal("the first replacement is not promoted during its replay")
+	}
+	c.crash(4)
+	c.crash(3)
+	c.runUntil(12, func() bool { return false })
+
+	second := c.replace(4, 2*steadyLoad)
+	if c.promotes(second, 60) || !c.promotes(second, 400) {
+		t.Error("the second replacement is promoted while the first replays, or not afterwards")
+	}
+}
+
 func TestReplacementToleratesASecondFailureDuringItsReplay(t *testing.T) {
 	for _, second := range []ReplicaID{1, 2} {
 		c := newLoadedCluster(t, 3, 1000)

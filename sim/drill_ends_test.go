@@ -71,3 +71,24 @@ func TestWindowsAreCheckedAfterTheLeaderHasStopped(t *testing.T) {
 		t.Errorf("%+v", *d.failure)
 	}
 }
+
+func TestPriorityDrillIsAbandonedIfTheLeaderStops(t *testing.T) {
+	onEvent := func(*TraceEvent) {}
+	d, leader := recoveredDriller(t, func(e *TraceEvent) { onEvent(e) })
+
+	// The leader stops when a follower has the entry that raises a priority, and does not know yet that it is committed.
+	onEvent = func(e *TraceEvent) {
+		if !d.gavePriority || e.Replica < 0 || e.Replica == leader.index {
+			return
+		}
+		follower := &d.hosts[e.Replica]
+		if follower.members.Index > follower.replica.Core().Status().Commit {
+			onEvent = func(*TraceEvent) {}
+			leader.stop(downCrash)
+		}
+	}
+	end := d.attemptPriority(attempt{leader: leader, number: 1, limit: 1})
+	if end.outcome != DrillAbandoned || d.failure != nil {
+		t.Errorf("the drill gives %+v, and the failure is %+v", end, d.failure)
+	}
+}

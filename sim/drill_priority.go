@@ -76,6 +76,10 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 		return drillCompleted
 	}
 
+	if leader.replica == nil {
+		return drillAbandoned(reasonLeaderChanged) // its process has ended
+	}
+
 	// A membership change that promotes a learner is only planned until that has caught up. It then takes effect as a whole,
 	// and may demote or remove the target.
 	if d.promotedSince(&before) {
@@ -119,6 +123,9 @@ func (l *priorityLoad) awaitTakeover() (tookOver bool, allowedTimeouts uint64) {
 		// A request takes no time to reach the leader, so the entry is in its log, and not yet in the target's, at the tick.
 		justBeforeTick := l.leader.clock.Next - 1
 		d.runUntil(max(d.now, justBeforeTick))
+		if l.leader.replica == nil {
+			break
+		}
 		l.maybeAddEntry()
 		if d.now >= deadline {
 			break
