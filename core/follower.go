@@ -132,6 +132,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		// would take the disk for wiped.
 		keepsTerm := len(rest) > 0 || r.durableTerm == r.term
 		if e.Index <= r.log.lastIndex() && (keepsTerm || !r.cfg.truncationAwaitsTerm()) {
+			copySentEntries(out)
 			r.log.truncate(e.Index, r.term)
 			out.Truncate = e.Index
 			r.truncateConfigurations(e.Index)

@@ -208,14 +208,7 @@ func (r *Raft) dropFromMemory(to Index) {
 // compactTo takes steps 1 and 2 together: it drops the entries up to the index to from memory, and lets storage drop those that
 // the snapshot covers. Any of them that is still in memory must be applied, and covered by the snapshot.
 func (r *Raft) compactTo(to Index, out *Ready) {
-	// Input.Persisted may have made a leader send appends earlier in this step; see handleEvict. Unlike an eviction, a compaction
-	// is not requested again, so those appends get copies of the entries that are about to be cleared.
-	for i := range out.Messages {
-		a := &out.Messages[i].AppendEntries
-		if len(a.Entries) > 0 && a.Entries[0].Index <= to {
-			a.Entries = slices.Clone(a.Entries)
-		}
-	}
+	copySentEntries(out) // unlike an eviction, a compaction is not requested again, so it cannot be skipped
 
 	compacted := r.log.base.Index // without Config.Fetches, storage and memory begin at the same entry
 	if r.cfg.Fetches {
@@ -287,4 +280,13 @@ func checkEvicted(st *State) error {
 		return fmt.Errorf("%w: %w", ErrState, err)
 	}
 	return nil
+}
+
+// copySentEntries must precede a change that clears or overwrites entries. Input.Persisted may have made a leader send appends
+// earlier in this step, and those share their entries with the log.
+func copySentEntries(out *Ready) {
+	for i := range out.Messages {
+		a := &out.Messages[i].AppendEntries
+		a.Entries = slices.Clone(a.Entries)
+	}
 }

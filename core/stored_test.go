@@ -51,3 +51,50 @@ func TestCompactionSparesTheMessagesOfItsStep(t *testing.T) {
 		t.Error("the step has sent no compacted entry")
 	}
 }
+
+// Input.Persisted makes a leader send entries, and the same input brings a later leader's append, which overwrites them.
+func TestTruncationSparesTheMessagesOfItsStep(t *testing.T) {
+	d := newSlowDisks(t, 3, func(ReplicaID) int { return 0 })
+	d.begin()
+	d.pass(5)
+	l := d.leader()
+	r := d.replicas[l]
+	d.propose(l, 1)
+	d.pass(5)
+	d.propose(l, 98)
+	r.lead.termStart = r.log.lastIndex()
+	kept := *r.log.at(r.log.lastIndex())
+	persisted := Persisted{Log: r.log.mark(), Term: r.term, Vote: r.vote}
+	r.peer(l%3+1).Accepted(kept.Index, r.lead.ticks)
+	d.propose(l, 99)
+	busy := r.peer((l+1)%3 + 1)
+	busy.BecomeProbe(busy.Match + 1)
+	busy.Busy = true
+	var out Ready
+	if err := r.Raft.Step(&Input{Kind: InputRead, Tag: 7}, &out); err != nil {
+		t.Fatal(err)
+	}
+
+	// The other peer has become leader with the entries up to kept. A clone makes the entry that it would make.
+	next := r.Raft.Clone()
+	next.log.truncate(kept.Index+1, r.term+1)
+	next.term++
+	next.leaderAppend(r.log.at(kept.Index+1).Kind, []byte("other"))
+	m := Message{Kind: KindAppendEntries, From: l%3 + 1, To: l, Term: r.term + 1, Boot: r.peer(l%3 + 1).Boot}
+	m.Cluster = r.message(new(Ready), KindAppendEntries, m.From, false).Cluster
+	m.AppendEntries = AppendEntries{Prev: kept.EntryID, PrevDigest: kept.Digest, Sent: 1, Entries: []Entry{*next.log.at(kept.Index + 1)}}
+	if err := r.Raft.Step(&Input{Kind: InputMessage, Message: &m, Persisted: persisted}, &out); err != nil {
+		t.Fatal(err)
+	}
+	if out.Truncate == 0 {
+		t.Fatal("no truncation")
+	}
+	for _, m := range out.Messages {
+		a := &m.AppendEntries
+		for i, e := range a.Entries {
+			if e.Index != a.Prev.Index+Index(i+1) || e.Term > m.Term {
+				t.Errorf("the append of term %d to replica %d has entry %v", m.Term, m.To, e.EntryID)
+			}
+		}
+	}
+}
