@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -310,6 +311,39 @@ func TestSnapshotThatCannotBeStoredIsResentSlowly(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		if s.Unfit() != "" || m.count.Load() != 3 {
 			l.t.Errorf("the replica reports %q, and has applied %d commands", s.Unfit(), m.count.Load())
+		}
+	})
+}
+
+// A replacement with a full disk says Blocked but not Unfit, and the leader must still limit what it resends.
+func TestFullReplacementCausesNoRetransmissionStorm(t *testing.T) {
+	inLab(t, func(l *lab) {
+		disk := &scarceDir{prefix: "log-"}
+		defer disk.failure.Store(nil)
+		var sent atomic.Int64
+		leader := l.startLedBy1(narrowTo("4", 400<<20, &sent), func(c *Config) { c.Machine = new(hooked) })
+		l.start(4, joining, running(new(hooked)), l.on(disk), func(c *Config) { c.LogMemoryBytes = 1 << 20 })
+		l.must(l.reconfigure(leader, op(confchange.AddLearner, 4, "4")))
+		l.write(leader, 1)
+		time.Sleep(time.Second)
+		disk.failure.Store(&vfs.ErrFull)
+		l.write(leader, 1)
+		time.Sleep(50 * time.Millisecond)
+		_, err := leader.SubmitChange(l.within(time.Minute), core.Change{Operations: []core.Operation{
+			op(confchange.Promote, 4, ""), op(confchange.Remove, 3, "")}})
+		l.must(err)
+		for range 30 {
+			l.write(leader, 100_000)
+		}
+		time.Sleep(10 * time.Second)
+		before := sent.Load()
+		time.Sleep(10 * time.Second)
+		disk.failure.Store(nil)
+		bytes := sent.Load() - before
+		time.Sleep(10 * time.Second)
+		l.wantVoters(leader, 1, 2, 4)
+		if bytes > 6<<20 {
+			t.Errorf("the leader has sent %d bytes in ten seconds to a learner that can take none", bytes)
 		}
 	})
 }

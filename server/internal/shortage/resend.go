@@ -14,7 +14,7 @@ const (
 )
 
 // Resends keeps a leader from sending the same entries at every heartbeat to a follower that has no room for them. To Raft
-// that is message loss. It concerns only followers that report themselves unfit, and make no progress. The zero value is
+// that is message loss. It concerns only followers that report themselves unfit or blocked, and make no progress. The zero value is
 // ready for use.
 type Resends struct {
 	term  core.Term
@@ -31,7 +31,7 @@ type stuckPeer struct {
 // NoteResponse takes note of an AppendEntriesResponse in the leader's term.
 func (r *Resends) NoteResponse(m *core.Message) {
 	a := &m.AppendEntriesResponse
-	if !a.Unfit {
+	if !a.Unfit && !a.Blocked { // a blocked learner may leave Unfit clear
 		delete(r.unfit, m.From)
 		return
 	}
