@@ -62,7 +62,7 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		_, violation := contest.Check(0)
 		l.world.Logf("locks: %d native holds, %d of them lost, and %d through Redis", contest.Native.Len(),
 			contest.Lost.Load(), contest.Redis.Len())
-		if err := errors.Join(err, violation, l.checkOrder(h, contest)); err != nil {
+		if err := errors.Join(err, violation, l.checkOrder(h, contest), l.checkTakeovers(h, contest)); err != nil {
 			l.world.Fail(plan.MutualExclusion, err.Error())
 		}
 	})
@@ -86,6 +86,28 @@ func (l *workload) takeFreeLock(h *history) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h.attemptLock = nil
+	return nil
+}
+
+// checkTakeovers checks that the native lock passes to another holder only after its key was deleted or has expired. The
+// key's value identifies the holder. The ledger misses a takeover if the first holder never learns that it had the lock.
+func (l *workload) checkTakeovers(h *history, contest *lockload.Contest) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	name := contest.NativeKey()
+	var previous *change
+	for i := range h.changes {
+		c := &h.changes[i]
+		if c.key != name {
+			continue
+		}
+
+		held := previous != nil && previous.gone == ""
+		if held && c.gone == "" && c.value != previous.value {
+			return fmt.Errorf("a lock that was held has been overwritten: %v, and then %v", previous, c)
+		}
+		previous = c
+	}
 	return nil
 }
 

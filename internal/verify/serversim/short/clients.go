@@ -42,6 +42,12 @@ func (r *run) volley() {
 	if e, ok := r.protocol.(expirer); ok && oneIn(6) {
 		r.startClient(func() { r.checkExpiry(e) })
 	}
+	if w, ok := r.protocol.(conditionalWriter); ok && oneIn(8) {
+		r.startClient(func() { r.checkStaleCondition(w) })
+	}
+	if protocol, ok := r.protocol.(redis); ok && oneIn(4) {
+		r.startClient(pick(protocol.writeTogether, protocol.writeTogether, protocol.scriptsTogether))
+	}
 }
 
 func (r *run) startClient(f func()) {

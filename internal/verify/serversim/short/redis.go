@@ -25,11 +25,13 @@ const (
 )
 
 // connect returns a connection to any node. If that cannot be reached, all replies are lost.
-func (r *run) connect() *respclient.Conn {
+func (r *run) connect() *respclient.Conn { return r.connectTo(r.anyNode()) }
+
+func (r *run) connectTo(n *node) *respclient.Conn {
 	ctx, cancel := context.WithTimeout(r.Context(), election)
 	defer cancel()
 	conn := &respclient.Conn{
-		Dial:    func() (net.Conn, error) { return dialer(r.host)(ctx, "tcp", r.anyNode().ip+redisPort) },
+		Dial:    func() (net.Conn, error) { return dialer(r.host)(ctx, "tcp", n.ip+redisPort) },
 		Timeout: func() time.Duration { return 2 * patience },
 	}
 	_ = conn.Connect()

@@ -76,6 +76,8 @@ type run struct {
 	watches  []*watch
 	watched  int            // the length of the latest value that the watcher knows
 	expiring []func() error // each returns nil once its key has expired
+	// finalChecks run after the last step. Each is repeated until it returns nil, which means that it got its answers.
+	finalChecks []func(context.Context) error
 }
 
 var runs atomic.Uint64
@@ -178,6 +180,10 @@ func (r *run) finish() {
 		writes := r.acknowledged(func(c *call) bool { return c.word != "" && c.began > since })
 		return unless(len(writes) > 0, "none is acknowledged")
 	})
+
+	for _, check := range r.finalChecks {
+		r.await("a read of a crowd's keys", check)
+	}
 
 	var voters []*node
 	length := 0
