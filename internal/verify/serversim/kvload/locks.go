@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
@@ -56,8 +58,11 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		var err error
 		for err == nil && ctx.Err() == nil && !h.cluster.Ended() {
 			active, cancel := l.world.UntilIdle(ctx)
+			var rival sync.WaitGroup
+			rival.Go(func() { jumpQueue(active, contest) })
 			err = contest.Run(active)
 			cancel()
+			rival.Wait()
 		}
 		_, violation := contest.Check(0)
 		l.world.Logf("locks: %d native holds, %d of them lost, and %d through Redis", contest.Native.Len(),
@@ -66,6 +71,36 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 			l.world.Fail(plan.MutualExclusion, err.Error())
 		}
 	})
+}
+
+// jumpQueue ignores the queue, and tries to take the native lock as soon as it is released. Its write then races with the
+// first waiter, which the same release has woken. It ignores errors, because checkTakeovers reads the state's changes.
+func jumpQueue(ctx context.Context, contest *lockload.Contest) {
+	c, err := contest.NewClient(contest.Dial)
+	if err != nil {
+		return // Contest.Run reports the same error
+	}
+	defer c.Close()
+
+	key := []byte(contest.NativeKey())
+	attempt := func() {
+		ctx, cancel := context.WithTimeout(ctx, contest.TTL)
+		defer cancel()
+		holder, err := c.Do(ctx, &kv.Command{Op: kv.OpGet, Key: key})
+		if err != nil || holder.Version == 0 {
+			return
+		}
+		for change, err := range c.Watch(ctx, client.WatchOptions{Key: string(key), From: holder.Index + 1}) {
+			if err != nil || change.Gone != "" {
+				break
+			}
+		}
+		value := fmt.Appendf(nil, "%016x%016x ", rand.Uint64(), rand.Uint64())
+		_, _ = c.DoFor(ctx, &kv.Command{Op: kv.OpCompareAndSet, Key: key, Value: value}, contest.TTL/5)
+	}
+	for contest.Pause(ctx) {
+		attempt()
+	}
 }
 
 // takeFreeLock returns nil once a client has taken the lock that the others have abandoned.
