@@ -169,8 +169,8 @@ func (h *health) reportFitness(m *core.Message) {
 		return
 	}
 
-	// From a blocked learner, Unfit would ask for a promotion, even during a restore; see core.AppendEntriesResponse. A learner
-	// is no target for a transfer anyway.
+	// From a blocked learner, Unfit would ask for a promotion, even during a restore; see core.AppendEntriesResponse. A transfer
+	// can name this replica only if a forced promotion has not reached it yet, and then fails by its timeout.
 	members := h.replica.Core().Configuration()
 	if m.AppendEntriesResponse.Blocked && !members.Votes(m.From) {
 		return
