@@ -75,7 +75,7 @@ func (c *Checker) excusesPersistentSnapshot(i int, marker bool) bool {
 	p := &r.pace.persistent
 
 	// When a snapshot with data has failed, the checker expects a delay. But that delay does not apply to markers (rule 1),
-	// so the marker of rule 2 may begin at once.
+	// so the marker of rule 2 may begin at once. This also excuses a marker that ignores the delay after a failed marker.
 	if marker && p.markerWanted {
 		c.excuse(exempt.MarkerAfterFailedSave)
 		return true

@@ -72,7 +72,7 @@ func (c *Checker) noteSnapshotRequest(i int, q replica.SnapshotRequest) {
 
 	// The other parts of the property keep their own records of requests.
 	r.pace.persistent.noteRequest(q.Data)
-	r.pace.retry.noteRequest(q, r.stored.submitted.Index, now)
+	r.pace.retry.noteRequest(q, r.stored.submitted.Index)
 }
 
 // checkRequestHonored checks the invariant at the end of an event of replica i.
