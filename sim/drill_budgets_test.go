@@ -64,3 +64,17 @@ func TestWritesToFast(t *testing.T) {
 		}
 	}
 }
+
+// This is the example of drill_calm_bounds.go. A slow voter's unfitness shows in its responses, so it raises only the most writes.
+func TestWritesToNormal(t *testing.T) {
+	d, leader := recoveredDriller(t, nil)
+	for i := range d.hosts {
+		d.hosts[i].writes.busyTicksMax = 40
+	}
+	leader.writes.busyTicksMax = 8
+
+	want := writeBounds{least: 2, most: 10}
+	if got := d.writesToNormal(leader); got != want {
+		t.Errorf("the bounds are %+v, want %+v", got, want)
+	}
+}

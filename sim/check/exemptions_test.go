@@ -232,3 +232,23 @@ func TestMarkerWaitsForTheMembers(t *testing.T) {
 		t.Error("no marker was due")
 	}
 }
+
+// A successful save of either kind ends the delay of markers, so the size limit applies again at once.
+func TestSuccessfulSaveEndsTheDelayOfMarkers(t *testing.T) {
+	w := settled(t, 3)
+	w.committedAt4()
+	w.persistent(1)
+	w.hand(1, 2)
+	w.beginsMarker(1, 2)
+	w.c.OnSaveFailed(1, 20)
+	w.look(1)
+
+	// The host forces a snapshot during that delay.
+	w.c.OnTakeSnapshot(1)
+	w.publishes(1, 2, 2, 1)
+	w.silent()
+
+	w.hand(1, 4)
+	w.look(1)
+	w.fired(PropertySnapshotPace, 1, "entry 4", "begins no other")
+}

@@ -142,3 +142,18 @@ func TestTransferToARestartedPeerThatLeaves(t *testing.T) {
 	w.chunk(0, 1, 3, 0)
 	w.silent()
 }
+
+// A response from before a corruption of its sender's disk claims nothing. The corruption of another peer's disk is no excuse.
+func TestClaimIsVoidOnlyAfterCorruptionOfItsSender(t *testing.T) {
+	resendClaimedBytes := func(corrupted core.ReplicaID) *fakeWorld {
+		w := settled(t, 3)
+		w.cores[0].peers = []progress.Progress{{ID: corrupted, MissingBoot: 2}}
+		w.holds(40)
+		w.streaming(0, 0)
+		return w
+	}
+
+	const sender, otherPeer = 2, 3
+	resendClaimedBytes(sender).silent()
+	resendClaimedBytes(otherPeer).fired(PropertySentOnce, 0, "40 bytes", "from 0 on")
+}

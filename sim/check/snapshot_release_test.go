@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -20,4 +21,31 @@ func TestSnapshotAfterAllWereReleased(t *testing.T) {
 	w.hand(1, 3)
 	w.publishes(1, 3, 3, 3)
 	w.fired(PropertyReleased, 1, "2@1")
+}
+
+// A leader may keep an older snapshot while a peer is receiving it, and for one tick longer.
+func TestLeaderReleasesAnUnusedSnapshotWithinATick(t *testing.T) {
+	w := settled(t, 3)
+	snapshots(w).UnappliedBytes = 1 << 20
+	leader := w.cores[0]
+	nextTick := func() {
+		w.tick++
+		w.look(0)
+	}
+
+	w.hand(0, 2)
+	w.publishes(0, 2, 2, 1)
+	leader.peers = []progress.Progress{{ID: 3, State: progress.Snapshot, Stream: progress.Stream{ID: leader.st.Snapshot}}}
+	w.hand(0, 3)
+	w.publishes(0, 3, 2, 2)
+	nextTick()
+	nextTick()
+	w.silent()
+
+	leader.peers[0].State = progress.Probe
+	nextTick()
+	w.silent()
+
+	nextTick()
+	w.fired(PropertyReleased, 0, "has not released 2@1")
 }
