@@ -119,6 +119,39 @@ func (r *Raft) tickCandidate(n uint32, out *Ready) {
 	}
 }
 
+// candidateDeadline mirrors tickCandidate, for a pre-candidate or a candidate. The first row that applies decides:
+//
+//	condition                                   action
+//	the term is not durable yet                 None. The timers start when it is.
+//	delayTicks > 0, and it may campaign         Count delayTicks down, and become a candidate at zero.
+//	electionDue, and not awaitsVotes            Start over, or become a follower if it may not campaign.
+//	elapsedTicks reaches a heartbeat interval   Repeat the vote requests.
+//
+// delayTicks is a random wait after a pre-vote that took long to win, which keeps several such winners from splitting the vote.
+// awaitsVotes lets a candidate outlast its election timeout while it expects to win, because the votes may only be waiting for
+// the voters' disks. It ends with a rejection that makes winning doubtful, or when electionElapsed reaches stallTicksMax.
+//
+// While the term is not durable, the timers are added all the same, which only makes the deadline early. But nextTick is not
+// called then, because it would wake the host with every tick until the write is done.
+func (r *Raft) candidateDeadline(d *deadline) {
+	c := &r.candidate
+	if c.delayTicks > 0 && r.mayCampaign() {
+		d.addRemaining(c.delayTicks)
+		return
+	}
+
+	// The election timeout has passed while awaitsVotes held, and a rejection has since ended that.
+	if r.durableTerm == r.term && r.electionDue() && !r.awaitsVotes() {
+		d.nextTick()
+	}
+
+	d.addTimer(c.elapsedTicks, r.cfg.HeartbeatTicks)            // repeat the vote requests
+	d.addTimer(r.electionElapsed, r.electionTimeout+r.patience) // start over, unless awaitsVotes holds
+	if r.role == RoleCandidate {
+		d.addTimer(r.electionElapsed, r.stallTicksMax()) // awaitsVotes ends
+	}
+}
+
 // awaitsVotes reports whether the candidate should keep waiting instead of starting over. A voter that has just granted
 // the pre-vote, and has not rejected the candidate since, is up, and its vote will arrive after its fsync. A candidate
 // that starts over sooner, with yet another term to write, would never be elected. A transfer target has had no

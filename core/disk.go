@@ -153,6 +153,37 @@ func (r *Raft) tickDisk(n uint32, wasStalled bool, out *Ready) {
 	}
 }
 
+// diskDeadline mirrors tickDisk, which reports a stalled disk. A disk is stalled once a write has waited for stallTicksMax. It is
+// "stalled alone" once stallTicks of the wait have passed while another voter's disk did better, and a leader then transfers
+// leadership.
+func (r *Raft) diskDeadline(d *deadline) {
+	if r.diskStalledAlone() {
+		// The stall is reported. A leader that has found no voter to take over tries again as soon as there is one.
+		if r.role == RoleLeader && !r.transfer.active() && r.bestVoter(0) != nil {
+			d.nextTick()
+		}
+		return
+	}
+	if !r.writePending() {
+		return
+	}
+
+	d.addTimer(r.disk.waitTicks, r.stallTicksMax()) // stalled
+
+	// Without a further message, another voter's disk counts as better only for peerAheadTicks.
+	untilStalledAlone := r.stallTicks() - r.disk.aloneTicks()
+	if untilStalledAlone <= r.peerAheadTicks() {
+		d.addRemaining(untilStalledAlone)
+	}
+
+	// The estimate of the disk's latency halves at the end of each period, and stallTicks falls with it.
+	if r.writeLatency() != 0 {
+		period := latencyHalfLifeTimeouts * r.cfg.ElectionTicks
+		intoPeriod := uint32((r.ticks - r.disk.measuredAt) % uint64(period))
+		d.addTimer(intoPeriod, period)
+	}
+}
+
 // reportStall reports EventDiskStalled if a stall has just begun.
 func (r *Raft) reportStall(wasStalled bool, out *Ready) {
 	if r.diskStalled() && !wasStalled {

@@ -81,17 +81,20 @@
 //
 //	patience.go                             longer timeouts for the failure detectors, on request
 //	disk.go                                 judging the local disk: slow, stalled, or stalled alone
-//	health.go                               the facts about each peer; CheckQuorum; a working quorum for a change
+//	health.go                               the facts about each peer; CheckQuorum
+//	working_quorum.go                       whether a new configuration would have a quorum that works
 //	stuck.go                                a leader that commits nothing steps down
 //	apply_rounds.go                         measuring whether a new member's state machine has caught up
 //	apply_report.go                         what a new member reports while its state machine is behind
 //	joining.go                              when a leader promotes a learner whose state machine lags
-//	blocked.go                              replicas that a quorum must not come to depend on
+//	blocked.go                              replicas that may soon stop taking entries are not promoted
+//	shortfall.go                            a change must not make a quorum depend more on such replicas
 //	priority.go                             moving leadership to a voter of higher priority
 //
 // Large logs and snapshots:
 //
 //	stream.go                               retransmitting snapshot chunks; why a transfer cannot stall
+//	stream_rewind.go                        which responses make the leader send chunks again
 //	stream_window.go                        how many snapshot chunks may be in flight
 //	stored.go fetch.go                      the log that is only in storage; reading it back
 //	backlog.go                              the compacted entries that a leader keeps for lagging peers

@@ -71,6 +71,22 @@ func (r *Raft) tickFollower(n uint32, out *Ready) {
 	}
 }
 
+// followerDeadline mirrors tickFollower, which acts when the election timeout has passed (electionDue), or when a sole voter has
+// had no contact with a leader for ElectionTicks (canElectItself). While the term or vote is not durable, tickFollower holds the
+// election timer at zero. Ignoring that here only makes the deadline early.
+func (r *Raft) followerDeadline(d *deadline) {
+	d.addTimer(r.electionElapsed, r.electionTimeout+r.patience)
+
+	if r.voters().Alone(r.cfg.ID) {
+		d.addTimer(r.contactTicks, r.cfg.ElectionTicks)
+	}
+
+	// One of those times has passed while the replica could not campaign, for example with a stalled disk, and now it can.
+	if (r.electionDue() || r.canElectItself()) && r.mayCampaign() {
+		d.nextTick()
+	}
+}
+
 // canElectItself reports whether this replica is the only voter and has no leader to wait for. The leader that made it
 // the only voter may still be active, or may have been when this replica stopped, and its lease rests on this replica's
 // promise not to campaign. A cluster that still has an initial configuration with one voter never had such a leader.

@@ -1,8 +1,6 @@
 package core
 
 import (
-	"slices"
-
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
@@ -10,38 +8,24 @@ import (
 // The health of peers.
 //
 // Several decisions of a leader ask whether it can rely on a peer. That the peer responds is not always enough: a voter whose
-// disk hangs still answers heartbeats. This file turns what the leader knows of a peer into one set of facts, peerHealth, and
-// each decision names the facts that it needs.
+// disk hangs still answers heartbeats. This file turns what the leader knows of a peer into one set of facts, peerHealth. It
+// makes only one decision itself, CheckQuorum. The others (membership changes, the choice of a successor, and stepping down when
+// nothing commits) have their own files, and name the facts that they need.
 //
-// The invariant is that these decisions affect only liveness. They say whether a leader stays, to whom it hands over, and when
-// it changes the membership. Commits and reads count real acknowledgements, and never consult a peerHealth.
-//
-// # Which decision uses which fact
-//
-// The facts are the fields of peerHealth, below. This file makes the decisions that ask for a quorum of healthy voters:
-//
-//	decision                         a voter counts if it is   unless it is
-//	keep leading (CheckQuorum)       active
-//	begin a membership change        active                    missing, or stoppedStoring
-//	the same, if a voter is missing  active and heard          missing, or stoppedStoring
-//	continue a plan                  active and heard          missing, or stoppedStoring
-//
-// A change that adds a voter first adds it as a learner. The rest of the change, the plan, waits in the configuration until that
-// learner has caught up. Until then the learner is a planned voter (Configuration.Promotes).
-//
-// The rows differ because their mistakes have different costs. A leader that steps down in error interrupts every client, so
-// CheckQuorum gives a peer the benefit of every doubt. A configuration without a working quorum can stop the cluster until a
-// replica returns, so a change gives almost none.
-//
-// The remaining facts serve decisions that their own files explain: blocked.go and joining.go (further conditions for a new
-// configuration), transfer.go and priority.go (the choice of a successor), and stuck.go (stepping down when nothing commits).
+// The invariant is that these facts affect only liveness. Commits and reads count real acknowledgements, and never consult a
+// peerHealth.
 //
 // # Example
 //
-// The election timeout is 30 ticks, and replica 1 leads the voters {1, 2, 3}. Voter 2 is healthy. The disk of voter 3 has hung
-// at index 10, and the commit index is 15. Once voter 3 has noticed that, its responses say Unfit. It then has the facts active
-// and declines and, once it has stored nothing for 30 ticks, stoppedStoring. So it counts for CheckQuorum, and the leader would
-// still serve reads if voter 2 failed. But the removal of voter 2 is refused, because the voters {1, 3} could commit nothing.
+// The election timeout is 30 ticks. The disk of voter 3 hangs at tick 100, when it has just stored entry 10. The other voters
+// commit up to entry 15.
+//
+//	when                                            voter 3 is
+//	at first                                        active
+//	once it notices, and its responses say Unfit    active, declines
+//	from tick 130, if it has noticed by then        active, declines, stoppedStoring
+//
+// It stays active throughout, so it counts for CheckQuorum. But a membership change does not rely on it once it is stoppedStoring.
 
 // peerHealth is what a leader knows about one member at one moment. It is computed on demand and never stored. The leader
 // itself is always active and heard, and has none of the facts that a peer reports.
@@ -65,14 +49,14 @@ type peerHealth struct {
 	// missing means that corruption has cost the peer entries that it had acknowledged. Until it has them again, it counts
 	// for no commit, and may be unable to vote.
 	missing bool
-	// declines means that the peer's latest response says Unfit: it cannot take over leadership. A stalled disk is one reason.
+	// declines means that the peer's latest response has the flag Unfit: it cannot take over leadership.
 	declines bool
-	// blocked means that the peer has said that it may soon stop taking entries, for example because its disk is full.
+	// blocked means that the peer has sent the flag Blocked: it may soon stop taking entries, as with a full disk.
 	blocked bool
 
 	// The peer's durable log.
 
-	// stoppedStoring means that the peer's disk seems to be full or hung. PeerStuck computes it, and exports it to the host.
+	// stoppedStoring means that the peer's disk seems to be full or hung. Its exported name is PeerStuck.
 	stoppedStoring bool
 	// hasCommitted means that the peer has stored all committed entries, and hasWholeLog that it has stored all entries.
 	hasCommitted bool
@@ -137,21 +121,21 @@ func (r *Raft) hasNextEntry(id ReplicaID) bool {
 // nextToCommit returns the index of the next entry that this leader can commit. The log may not have that entry yet.
 func (r *Raft) nextToCommit() Index { return max(r.log.commitIndex+1, r.lead.termStart) }
 
-// PeerStuck reports whether this replica leads, and a present or planned voter has stopped storing entries, as it does on a
-// full or hung disk. Such a peer may still answer heartbeats. It reports trouble, lacks committed entries, and has
-// stored none for an election timeout.
+// PeerStuck reports whether this replica leads, and the peer id has stopped storing entries, as it does on a full or hung disk.
+// Such a peer may still answer heartbeats. It reports trouble, lacks committed entries, and has stored none for an election
+// timeout. Only voters, and learners that a membership change is waiting to promote, are judged.
 func (r *Raft) PeerStuck(id ReplicaID) bool {
 	c := r.latestConfiguration()
 	if r.role != RoleLeader {
 		return false
 	}
 	if !c.Votes(id) && !c.Promotes(id) {
-		return false // any other learner always says Unfit, because only present and planned voters may campaign
+		return false // any other learner always says Unfit, so the flag tells nothing about its disk
 	}
 
-	// A peer with a full or hung disk says Unfit, with one exception. Under a plan that keeps the size of the quorum and enough
-	// voters for one (plansSameQuorum), a planned voter says Blocked and Unfit together to mean "I only lag in applying, so you
-	// may promote me". If its storage blocks it, it must not be promoted, so it says Blocked alone. That counts as its report.
+	// A peer reports trouble with its disk by saying Unfit. But if a learner's promotion would leave the size of the quorum as
+	// it is, and the remaining voters are enough for one (plansSameQuorum), that learner withholds Unfit while its storage makes
+	// it say Blocked: the two flags together would ask for an early promotion. So there Blocked counts as the report too.
 	p := r.peer(id)
 	blockedLearner := p.Blocked && c.Promotes(id) && r.plansSameQuorum()
 	reportsTrouble := p.Unfit || blockedLearner
@@ -173,46 +157,6 @@ func isQuorum(voters quorum.Joint, counts func(ReplicaID) bool) bool {
 	return outcome == quorum.Won
 }
 
-// hasActiveQuorum reports whether this leader passes CheckQuorum (dissertation §6.2).
+// hasActiveQuorum reports whether this leader passes CheckQuorum (dissertation §6.2). A leader that steps down in error
+// interrupts every client, so every active voter counts, whatever else is wrong with it.
 func (r *Raft) hasActiveQuorum() bool { return isQuorum(r.voters(), r.active) }
-
-// mayBeginChange reports whether this leader may append next, the first configuration of a change that the host requests. A
-// peer need not be heard, or a change just after an election could be refused only because one response is still in flight.
-func (r *Raft) mayBeginChange(next *Configuration) bool { return r.hasWorkingQuorum(next, false) }
-
-// mayContinuePlan reports whether this leader may append next, the configuration that promotes the learners of an accepted
-// change. Only a peer that is heard counts. The previous leader may have held this step back because a voter is down, and a
-// new leader would otherwise take it at once, on the assumption that every peer is active.
-func (r *Raft) mayContinuePlan(next *Configuration) bool {
-	return r.hasWorkingQuorum(next, r.cfg.plansAwaitResponses())
-}
-
-// hasWorkingQuorum reports whether a quorum of next responds and is able to commit. A configuration takes effect as soon as it
-// is appended. Without such a quorum the leader could commit nothing more, and no replica that has the entry could be elected.
-func (r *Raft) hasWorkingQuorum(next *Configuration, mustBeHeard bool) bool {
-	if r.increasesShortfall(next, mustBeHeard) {
-		// Blocked voters can still commit, so they have a weaker rule of their own; see blocked.go.
-		return false
-	}
-
-	// A leader that has wrongly assumed a peer active normally fails CheckQuorum soon. But a voter with missing entries counts
-	// for CheckQuorum and for no commit, so it could keep that leader in place with nothing committing.
-	hasMissingVoter := slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool { return p.Missing && next.Votes(p.ID) })
-	if hasMissingVoter && r.cfg.changesNeedProvenQuorum() {
-		mustBeHeard = true
-	}
-
-	return isQuorum(next.Joint(), func(id ReplicaID) bool {
-		h := r.healthOf(id)
-		switch {
-		case h.missing:
-			// If this leader failed during the repair, the voter might be unable to elect another.
-			return false
-		case h.stoppedStoring && r.cfg.changesNeedProvenQuorum():
-			// The voter responds, but would not store the configuration.
-			return false
-		default:
-			return h.responds(mustBeHeard)
-		}
-	})
-}

@@ -123,6 +123,65 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	r.testPeerDisks(out)
 }
 
+// leaderDeadline mirrors tickLeader, apart from what depends on the silence of peers:
+//
+//	counter            limit                further condition                                action
+//	heartbeatElapsed   HeartbeatTicks       none                                             send heartbeats
+//	noCommitTicks      noCommitTicksMax     only the others can commit (shouldYield)         step down
+//	preferredTicks     preferredWaitTicks   a voter of higher priority is ready to lead,     transfer leadership to it
+//	                                        and no transfer is in progress
+//	untestedTicks      untestedTicksMax     none                                             append a no-op
+//
+// A response can make a further condition true after the limit has passed, so the next tick may have to act.
+func (r *Raft) leaderDeadline(d *deadline) {
+	d.addTimer(r.lead.heartbeatElapsed, r.cfg.HeartbeatTicks) // sendHeartbeats
+
+	// noCommitTicks is the time without a commit, and runs only while an entry is uncommitted.
+	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
+		d.addTimer(r.lead.noCommitTicks, r.noCommitTicksMax())
+	}
+	if r.shouldYield() {
+		d.nextTick()
+	}
+
+	// preferredVoter is zero until the limit has passed and such a voter is ready.
+	d.addTimer(r.lead.preferredTicks, r.preferredWaitTicks())
+	if !r.transfer.active() && r.preferredVoter() != 0 {
+		d.nextTick()
+	}
+
+	// untestedTicks runs while the leader waits for its own disk and a voter has nothing left to write. The no-op shows whether
+	// that voter can still write (testPeerDisks).
+	ticks, running := r.untestedTicks()
+	if running {
+		if ticks >= r.untestedTicksMax() {
+			d.nextTick()
+		}
+		d.addTimer(ticks, r.untestedTicksMax())
+	}
+}
+
+// peersDeadline mirrors what tickLeader does about peers that are silent. QuietTicks is the time since a peer's last message.
+// The leader steps down when the voters that still count for CheckQuorum are no quorum (hasActiveQuorum).
+func (r *Raft) peersDeadline(d *deadline) {
+	anyWiped := false
+	for i := range r.lead.peers {
+		p := &r.lead.peers[i]
+		anyWiped = anyWiped || p.Lost
+
+		d.addTimer(p.QuietTicks, r.cfg.ElectionTicks) // the peer becomes quiet, and is dropped if it was removed (dropLeaving)
+		d.addTimer(p.QuietTicks, r.failureTicks())    // it stops counting for CheckQuorum
+		if p.State == progress.Snapshot {
+			d.addTimer(p.QuietTicks, streamSilenceTimeouts*r.cfg.ElectionTicks) // its snapshot transfer is abandoned
+		}
+	}
+
+	// A peer also stops counting for CheckQuorum when a response proves that its disk was wiped.
+	if anyWiped && !r.hasActiveQuorum() {
+		d.nextTick()
+	}
+}
+
 // handlePropose appends the proposals that fit, in order, and replicates them while this
 // leader's own disk writes them (dissertation §10.2.1).
 func (r *Raft) handlePropose(proposals []Proposal, out *Ready) {

@@ -16,7 +16,7 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //     count the replica towards commits.
 //
 // Recovery is complete when the durable log matches a leader's and is as up to date as what was acknowledged, when a
-// leader confirms it (recoveredBoot), or when the replica becomes a candidate. docs/internals/design.md gives the
+// leader confirms it (foundBoot), or when the replica becomes a candidate. docs/internals/design.md gives the
 // safety argument.
 //
 // The term and vote are intact, so the replica's responses still confirm leadership for reads, leases and CheckQuorum.
@@ -99,10 +99,10 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	return false
 }
 
-// recoveredBoot returns the boot of p that reported missing entries if p has recovered them, and zero otherwise. p has
+// foundBoot returns the boot of p that reported missing entries if p has recovered them, and zero otherwise. p has
 // recovered once it has stored this leader's log as it was when the report arrived. That log ends in this term, and whatever
 // p had acknowledged is in it or of an earlier term.
-func (r *Raft) recoveredBoot(p *progress.Progress) Boot {
+func (r *Raft) foundBoot(p *progress.Progress) Boot {
 	if !p.Missing || p.Match < p.MissingAfter {
 		return 0
 	}

@@ -487,6 +487,13 @@ func (r *Raft) handleTick(in *Input, out *Ready) {
 	}
 }
 
+// jitterDeadline mirrors handleTick, which reports a host that has supplied no random number for an election timeout.
+func (r *Raft) jitterDeadline(d *deadline) {
+	if r.jitterWanted {
+		d.addTimer(r.jitterTicks, r.cfg.ElectionTicks)
+	}
+}
+
 // handleReports handles the input's Persisted and Applied fields, and reports whether either was set.
 func (r *Raft) handleReports(in *Input, out *Ready) bool {
 	disk, machine := in.Persisted != (Persisted{}), in.Applied != 0

@@ -298,6 +298,18 @@ func (r *Raft) tickForwarded(n uint32, out *Ready) {
 	}
 }
 
+// forwardedDeadline mirrors tickForwarded, which runs while a follower waits for its leader to confirm reads. It refuses
+// them when the oldest has waited for forwardedTimeouts election timeouts, and repeats its request after each heartbeat interval.
+func (r *Raft) forwardedDeadline(d *deadline) {
+	f := &r.follower.reads
+	if f.counter == 0 {
+		return // no ReadIndex request is in flight
+	}
+
+	d.addTimer(f.oldestTicks(), forwardedTimeouts*r.cfg.ElectionTicks) // refuse the reads
+	d.addTimer(f.elapsedTicks, r.cfg.HeartbeatTicks)                   // repeat the request
+}
+
 // handleReadIndexResponse confirms or refuses the reads of the requests that the response covers. It ignores late
 // responses.
 func (r *Raft) handleReadIndexResponse(m *Message, out *Ready) {

@@ -8,8 +8,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // tracks each peer as etcd does, and the invariant is that Match < Next, and that the peer has durably stored the leader's log
 // up to Match. Only an acknowledgement raises Match, and only Match counts towards a commit. Next is a guess.
 //
-// Match falls, to zero, only when a disk fault undoes acknowledged writes. A peer that has lost some entries to corruption is
-// p.Missing, and is sent them again (missing.go). A peer whose disk was wiped is p.Lost, and is sent no entries (lost.go).
+// Match falls, to zero, only when a disk fault undoes acknowledged writes. A peer with corrupt entries is p.Missing, and is
+// sent them again (missing.go). A peer whose whole disk was wiped is p.Lost, and is sent no entries (lost.go).
 //
 //	state       the leader sends                                         see
 //	Probe       one append at a time, to find where the logs match       probe.go
@@ -81,7 +81,8 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 			nearlyFull := p.Window.Len() > 0 && free < min(bytesMax, r.cfg.Limits.InflightBytes/2)
 			if nearlyFull && r.log.bytesAfter(p.Next-1) > free {
 				// Avoid the silly window syndrome (RFC 813): each small append would free space only for another small one.
-				// The acknowledgement of an append in flight will free more.
+				// The acknowledgement of an append in flight will free more. bytesAfter counts only the entries in memory, so
+				// if Next is before those, a small append may still be sent, which is only less efficient.
 				return
 			}
 			bytesMax = min(bytesMax, free)
@@ -133,7 +134,7 @@ func (r *Raft) sendAppend(p *progress.Progress, entries []Entry, out *Ready) {
 	a.Round = r.lead.reads.round
 	a.Sent = r.lead.ticks
 	a.Entries = entries
-	a.Found = r.recoveredBoot(p) // confirms the repair of missing entries, if that is complete; see missing.go
+	a.Found = r.foundBoot(p) // nonzero tells a peer that was missing entries that it has them all again
 
 	p.ToldCommit = a.Commit
 	if p.Leaving && r.cfg.keepsRemovedPeerUntilVerified() {
@@ -177,8 +178,9 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 			r.fetch(p.ID, p.Next, out)
 
 		case p.Busy:
-			// The peer's state machine lags, so it stays in state Probe and gets one probe with each heartbeat. The response to
-			// entries waits for the peer's disk. Without the empty append, a slow disk could cost the leader its CheckQuorum.
+			// A busy peer has turned entries away because its state machine lags. It stays in state Probe, and gets one probe with
+			// each heartbeat. The response to entries waits for the peer's disk, so without the empty append, a slow disk could
+			// cost the leader its CheckQuorum.
 			r.sendAppend(p, nil, out)
 			p.ProbeSent = false
 			r.sendEntries(p, out)
@@ -211,12 +213,12 @@ func (r *Raft) knowsPosition(p *progress.Progress) bool {
 // handleAppendEntriesResponse handles a peer's response to an append or a heartbeat. A response of an older term counts for
 // nothing: not as an acknowledgement, not as contact, and not for a ReadIndex round.
 //
-// p points into r.lead.peers, so it is valid until a peer is dropped or this replica steps down. Only the last two calls can
-// cause that: abandonTarget and resumeWaiters. A commit cannot, not even that of a membership change: a leader acts on a
-// committed configuration only at the end of the step (advanceChange).
+// p points into the slice r.lead.peers, which changes only when the leader appends a configuration, drops a removed peer, or steps
+// down. The two calls below that can do one of these are marked. A commit does none: a leader acts on a committed configuration
+// only at the end of the step (advanceChange).
 func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
-	// Two kinds of response may acknowledge entries that the peer no longer has, and must not count: one from before the peer
-	// lost entries to corruption (missing.go), and any from a peer whose disk was wiped (lost.go).
+	// Two kinds of response may acknowledge entries that the peer no longer has, and must not count: one that the peer sent before
+	// it found entries corrupt, and any from a peer whose disk was wiped.
 	outdated := r.noteMissing(m, out)
 	if outdated {
 		return
@@ -244,14 +246,14 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 
 	p.Unfit = a.Unfit // the peer says that it cannot lead at present
 	if p.Unfit && p.ID == r.transfer.target {
-		// The target of a leadership transfer cannot take over. A leader that has resigned or was removed may step down here.
-		r.abandonTarget(out)
+		// The target of a leadership transfer cannot take over.
+		r.abandonTarget(out) // invalidates p if the leader steps down, as one that has resigned or was removed may
 		if r.role != RoleLeader {
 			return
 		}
 	}
 	if !a.Reject {
-		r.resumeWaiters(p, a, out)
+		r.resumeWaiters(p, a, out) // invalidates p if it drops a removed peer
 	}
 }
 
@@ -269,7 +271,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 	// to a.Match and Next past it, unless they are higher already, and frees the acknowledged appends in the window.
 	advanced := p.Accepted(a.Match, r.lead.ticks)
 	if advanced {
-		r.noteCatchUp(p.ID) // a leader keeps leading while the voters that it needs catch up
+		r.noteStoredMore(p.ID) // a leader keeps leading while the voters that it needs catch up
 	}
 
 	switch p.State {

@@ -6,6 +6,8 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // state of one transfer. snapshot.go begins and ends transfers, and stream_window.go decides how many chunks may be in flight.
 // That may be several ("pipelining"), unless the limits allow only one (pipelinesChunks).
 //
+// Offset, Next and Size count bytes of the snapshot:
+//
 //	0              Offset            Next                  Size
 //	├─ acknowledged ─┼─── in flight ───┼──── not yet sent ────┤
 //
@@ -21,12 +23,9 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // Chunks have 100 bytes, and a round trip takes 4 ticks. Offset is 300.
 //
 //	tick 20   The leader sends the chunks at 300, 400 and 500. The first is dropped.
-//	tick 24   The response to chunk 400 has Received 300. The leader rewinds, and sends only chunk 300. RewoundAt is 24.
-//	          The response to chunk 500 has Received 300 too, but Sent 20 is from before the rewind, so it changes nothing.
+//	tick 24   The response to chunk 400 has Received 300. The leader rewinds, and sends only chunk 300.
+//	          The response to chunk 500 reports the same gap, and causes no second rewind.
 //	tick 28   A response has Received 400. That becomes Offset, and the leader sends chunk 400.
-//
-// RewoundAt keeps one loss from causing many rewinds. It is zero at first. Every retry of a failed installation sets it to the
-// current tick. Any other rewind does so only with pipelining.
 //
 // # Why a transfer cannot stall
 //
@@ -41,25 +40,26 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 //	every byte, installing    Received = Size     keeps asking with empty chunks (case 1 or 5)
 //	the snapshot installed    Match               ends the transfer (continueStream)
 //
-// Each round therefore adds a chunk, or corrects Offset so that the next round does. A follower that is still installing another
+// Each such exchange adds a chunk, or corrects Offset so that the next one does. A follower that is still installing another
 // snapshot reports zero bytes until its disk has finished. The follower's bytes are lost only if a later snapshot or leader
 // replaces the transfer, if it reboots, or if it fails to store the snapshot (case 2). A late response can lower Offset by
-// mistake, but takes no byte from the follower, so the next round raises Offset again.
+// mistake, but takes no byte from the follower, so the next exchange raises Offset again.
 //
-// Two faults can make a transfer repeat for as long as they last: a follower that cannot store the snapshot, and a leader that
+// Two faults can make a transfer start over for as long as they last: a follower that cannot store the snapshot, and a leader that
 // cannot read it. A leader that needs such a follower steps down if the others could commit without it (noteFailedSnapshot),
 // and an unreadable snapshot is replaced (unreadable.go).
 
 // streamSilenceTimeouts is the number of election timeouts of silence after which a leader abandons a snapshot transfer.
 const streamSilenceTimeouts = 2
 
-// noteReceived acts on a response in which a follower reports how much of the current snapshot it has.
+// noteReceived acts on a response in which a follower reports how much of the current snapshot it has. Cases 2 to 4 all rewind,
+// and stream_rewind.go keeps late or duplicated responses from causing them again and again.
 func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, out *Ready) {
 	s := &p.Stream
 	switch {
 	case a.Received > s.Offset:
 		// Case 1: the follower has more than the leader knew.
-		r.noteCatchUp(p.ID) // a leader keeps leading while the voters that it needs catch up
+		r.noteStoredMore(p.ID) // a leader keeps leading while the voters that it needs catch up
 		r.advanceStream(p, a, out)
 
 	case reportsFailedInstall(s, a) && r.cfg.pacesSnapshotRestarts():
@@ -76,73 +76,13 @@ func (r *Raft) noteReceived(p *progress.Progress, a *InstallSnapshotResponse, ou
 		r.rewindStream(p, out)
 
 	default:
-		// Case 5: the response is late, is a duplicate, or has no news.
+		// Case 5: the response is late, is a duplicate, or has no news. A chunk is sent only if the one at Offset is overdue.
 		r.repeatChunk(p, out)
 	}
 }
 
-// reportsFailedInstall reports whether a says that the follower has failed to store the snapshot, of which it had acknowledged
-// bytes. Such a response answers no chunk, so its Sent is zero; the leader's ticks start at 1.
-func reportsFailedInstall(s *progress.Stream, a *InstallSnapshotResponse) bool {
-	return a.Received == 0 && a.Sent == 0 && s.Offset > 0
-}
-
-// reportsLostBytes reports whether the leader should believe that the follower has fewer than Offset bytes. A response that is
-// merely late says so too, and believing each of those would resend bytes whenever responses are reordered.
-func reportsLostBytes(s *progress.Stream, a *InstallSnapshotResponse) bool {
-	if a.Received >= s.Offset {
-		return false
-	}
-	if a.Received == 0 {
-		// This is the usual sign of a lost partial snapshot. If the response is only late, the mistake costs one chunk, whose
-		// response raises Offset again.
-		return true
-	}
-
-	// The follower may have lost 500 bytes, and then have begun again with a late copy of the first chunk, so that it reports 100.
-	// The leader believes that only if the chunk at Offset was overdue and has been repeated.
-	//
-	// With pipelining, RewoundAt is the tick of that repetition, so a response to a chunk from an earlier tick does not count.
-	// Without pipelining, a repetition does not set RewoundAt, so even such a late response may count. That mistake also costs
-	// one chunk, and the rewind resets Repeats, so it cannot recur until another chunk is overdue.
-	repeated := s.Repeats > 0
-	return repeated && a.Sent >= s.RewoundAt
-}
-
-// reportsGap reports whether a shows that the follower has discarded a chunk because the one at Offset has not arrived.
-func (r *Raft) reportsGap(s *progress.Stream, a *InstallSnapshotResponse) bool {
-	// With only one chunk in flight, no later chunk can have caused the response. Window is the number of bytes that may be in
-	// flight, and zero allows only one chunk.
-	severalInFlight := s.Window > 0 && s.Next-s.Offset > uint64(r.cfg.Limits.ChunkBytes)
-
-	// All the chunks after a dropped one report the same gap, and the leader must rewind only once for them.
-	return a.Received == s.Offset && severalInFlight && sentAfterRewind(s, a.Sent)
-}
-
-// sentAfterRewind reports whether a chunk that was sent in the given tick is certain to have followed the rewind that RewoundAt
-// records. One from the same tick may have preceded it.
-func sentAfterRewind(s *progress.Stream, sent uint64) bool { return sent > s.RewoundAt }
-
-// retryFailedInstall sends a snapshot that the follower could not store again from its first byte, at most once in a tick.
-//
-// The limit matters for a snapshot of a single chunk. Each copy of that chunk that reaches the follower can be a whole attempt to
-// install it, with its own report of failure. If every report caused a retry, a network that duplicates messages would turn one
-// copy into two, and those into four, for as long as the follower's disk is full.
-func (r *Raft) retryFailedInstall(p *progress.Progress, out *Ready) {
-	s := &p.Stream
-	if s.RewoundAt == r.lead.ticks {
-		// This tick has had a retry or, with pipelining, some other rewind. If the follower still needs the first chunk, it
-		// answers the next one that it gets with Received 0, which is case 3.
-		return
-	}
-
-	s.Offset = 0
-	s.RewoundAt = r.lead.ticks
-	r.sendOnlyChunk(p, out)
-}
-
-// repeatChunk rewinds the stream if the chunk at Offset is overdue, and otherwise does nothing. No tick calls it, only responses
-// do, so a follower that is down gets no repetitions. The leader's ticks only advance AgeTicks.
+// repeatChunk rewinds the stream if the chunk at Offset is overdue, and counts that in Repeats. Otherwise it does nothing. Only
+// responses call it, so a follower that is down gets no repetitions. tickLeader only advances AgeTicks, the age of that chunk.
 func (r *Raft) repeatChunk(p *progress.Progress, out *Ready) {
 	s := &p.Stream
 	if s.AgeTicks < r.chunkTicks(s) {
@@ -163,15 +103,6 @@ const chunkDoublings = 5
 func (r *Raft) chunkTicks(s *progress.Stream) uint32 {
 	backoff := (2 * r.cfg.HeartbeatTicks) << min(s.Repeats, chunkDoublings)
 	return backoff + 2*s.TripTicks
-}
-
-// rewindStream gives up the chunks in flight, and sends the one at Offset again.
-func (r *Raft) rewindStream(p *progress.Progress, out *Ready) {
-	// If the limits allow only one chunk in flight, no later chunks can report the same loss, and the tick is not recorded.
-	if r.pipelinesChunks() {
-		p.Stream.RewoundAt = r.lead.ticks
-	}
-	r.sendOnlyChunk(p, out)
 }
 
 // sendOnlyChunk makes the chunk at Offset the only one in flight: it resets the window and the wait, and sends that chunk.

@@ -38,7 +38,8 @@ package core
 // If instead 4 and 5 responded and all five disks hung, both tallies would fail, and the leader would stay. It would also stay
 // if voter 3 were only catching up, however long that took.
 
-// tickNoCommit advances leaderState.noCommitTicks while an entry is uncommitted. Every commit resets it, and so does noteCatchUp.
+// tickNoCommit advances leaderState.noCommitTicks while an entry is uncommitted. Every commit resets it, and so does
+// noteStoredMore.
 func (r *Raft) tickNoCommit(n uint32) {
 	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
 		r.lead.noCommitTicks = saturatingAdd(r.lead.noCommitTicks, n)
@@ -49,10 +50,10 @@ func (r *Raft) tickNoCommit(n uint32) {
 // asked for.
 func (r *Raft) noCommitTicksMax() uint32 { return r.stallTicksMax() + r.patience }
 
-// noteCatchUp is called when a peer has stored more entries, or more of a snapshot. That is a step towards a commit only if the
+// noteStoredMore is called when a peer has stored more entries, or more of a snapshot. That is a step towards a commit only if the
 // peer is a voter and still lacks the next entry. In the example, voter 2 stores every new proposal, and if that counted, the
 // leader would never yield under load.
-func (r *Raft) noteCatchUp(id ReplicaID) {
+func (r *Raft) noteStoredMore(id ReplicaID) {
 	if r.lead.noCommitTicks == 0 {
 		return
 	}

@@ -270,6 +270,20 @@ func (r *Raft) tickTransfer(n uint32, out *Ready) {
 	}
 }
 
+// transferDeadline mirrors tickTransfer, which runs in every role while a leadership transfer is in progress. It aborts the
+// transfer after failureTicks. Once it has sent the target a TimeoutNow, it repeats that after each heartbeat interval.
+func (r *Raft) transferDeadline(d *deadline) {
+	t := &r.transfer
+	if !t.active() {
+		return
+	}
+
+	d.addTimer(t.elapsedTicks, r.failureTicks()) // abort the transfer
+	if t.timeoutNowSent {
+		d.addTimer(t.timeoutNowTicks, r.cfg.HeartbeatTicks) // repeat the TimeoutNow
+	}
+}
+
 // abandonTarget is called on the leader when the target has declined, or its disk has proved wiped. Either fact keeps bestVoter
 // from choosing it again. A leader that needs any successor tries the next best voter, in the time that is left.
 func (r *Raft) abandonTarget(out *Ready) {
