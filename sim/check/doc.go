@@ -57,11 +57,13 @@
 //	snapshot_release.go      which snapshots are kept
 //	compaction.go            how much log is kept
 //	writes.go                needless writes
-//	resends.go               entries that the peer already has
+//	resends.go               what a peer already has
+//	resends_entries.go         entries
 //	resends_chunks.go          chunks of a snapshot
 //	retransmission.go          appends on a lossy link
 //	events.go                what a replica reports to its host
 //	events_transfers.go        about transfers of leadership
+//	events_priority.go         how often leadership goes to a voter of higher priority
 //	events_disks.go            about disks
 //
 // The last files report no violation themselves:

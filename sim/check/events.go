@@ -19,7 +19,7 @@ import (
 //	kind             about    required when                            otherwise allowed when
 //	Promoted         member   its promotion is known to be committed   never
 //	Removed          member   its removal is known to be committed     never
-//	Transfer         target   the leader begins one by itself          the host may have requested this one
+//	Transfer         target   one begins, and the host has not asked   the host may have asked for this one
 //	TransferAborted  target   the leader gives one up and still leads  one has ended in this event, or begins again
 //	DiskStalled      itself   never                                    nothing became durable for a timeout; once per timeout
 //	MembersUnknown   itself   never                                    it knows no voter (1)
@@ -71,7 +71,7 @@ func (t *reports) require(kind core.EventKind, about core.ReplicaID) {
 func (c *Checker) observeReports(i int, st *core.Status) {
 	r := &c.replicas[i]
 	old := &r.st
-	r.reports.stall.observe(old, st)
+	r.reports.stall.noteDurable(old, st)
 
 	if st.Commit != old.Commit {
 		c.requireMemberReports(i, old.Commit, st.Commit)
@@ -120,9 +120,9 @@ func (c *Checker) requireMemberReports(i int, oldCommit, commit core.Index) {
 	}
 }
 
-// requireOwnRemoval is called when a snapshot up to base replaces the whole log of replica i. The replica never sees the
-// entries in between, so it cannot report the changes of other members. But it must report its own removal, if it took
-// itself for a member and the snapshot shows that it can never be one again.
+// requireOwnRemoval is called from configurations.go when a snapshot up to base replaces the whole log of replica i. The replica
+// never sees the entries in between, so it cannot report the changes of other members. But it must report its own removal, if it
+// took itself for a member and the snapshot shows that it can never be one again.
 func (c *Checker) requireOwnRemoval(i int, base core.Index) {
 	r := &c.replicas[i]
 
@@ -131,7 +131,7 @@ func (c *Checker) requireOwnRemoval(i int, base core.Index) {
 	for n > 0 && c.configurations[r.configurations[n]].id.Index > r.st.Commit {
 		n--
 	}
-	committed, latest := &c.configurations[r.configurations[n]], c.record(i)
+	committed, latest := &c.configurations[r.configurations[n]], c.record(i) // the last in its log
 	wasMember := (committed.members|latest.members)>>i&1 != 0
 
 	// Absence from the snapshot is not enough. If the entry that added the replica was never committed, its ID may still be

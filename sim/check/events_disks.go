@@ -10,9 +10,9 @@ import (
 // This file checks a replica's reports (core.Event) about failing disks, as part of PropertyTrueEvents. An operator replaces
 // hardware because of them, so a false report is costly, and a repeated one looks like a second failure. The rules are:
 //
-//   - A replica reports its own disk as stalled only if nothing has become durable for an election timeout, and at most once
-//     in each such timeout. The report is never required, because the replica's threshold depends on its measurements, and may
-//     be up to ten timeouts.
+//   - A replica reports its own disk as stalled only if nothing has become durable for an election timeout. It repeats that
+//     at most once in each timeout, unless the run changes the timeout or the threshold for a stall. The report is never
+//     required, because that threshold depends on the replica's measurements, and may be up to ten timeouts.
 //   - A leader reports a peer's disk if, and only if, its record of the peer (progress.Progress) says that it has failed.
 //     Lost means that the disk was wiped or rolled back, and is reported once in a term. Missing means that corruption has
 //     destroyed entries. That can happen again at each start (boot) of the peer, so it is reported once for each term and boot.
@@ -33,8 +33,8 @@ type stallReports struct {
 	reportedAt uint64
 }
 
-// observe records whether an entry, a term or a vote has become durable between the statuses old and st.
-func (s *stallReports) observe(old, st *core.Status) {
+// noteDurable records whether an entry, a term or a vote has become durable between the statuses old and st.
+func (s *stallReports) noteDurable(old, st *core.Status) {
 	if st.Persisted > old.Persisted || st.DurableTerm != old.DurableTerm || st.DurableVote != old.DurableVote {
 		// An event may deliver many ticks, and the checker does not know how many of them preceded the write. It assumes
 		// none, so that it never rejects a true report.
@@ -53,7 +53,7 @@ func (c *Checker) checkStallReport(i int, e core.Event) *violation {
 		return c.falseReport(i, e, "something has become durable less than an election timeout ago")
 	}
 
-	// A report after a whole timeout is no repetition: the disk may have completed a write that observe does not count,
+	// A report after a whole timeout is no repetition: the disk may have completed a write that noteDurable does not count,
 	// such as the installation of a snapshot, and then stalled again.
 	if s.reported && now-s.reportedAt < uint64(shortest) {
 		if shortest == longest {
@@ -81,9 +81,9 @@ type peerDiskReports struct {
 	checkDue bool
 }
 
-// peerDiskReports returns the reports of leader i in its current term. A new leader knows nothing of its peers' disks, so it
-// reports their failures again.
-func (c *Checker) peerDiskReports(i int) *peerDiskReports {
+// peerDiskReportsOfTerm returns the reports of leader i in its current term. A new leader knows nothing of its peers' disks,
+// so it reports their failures again.
+func (c *Checker) peerDiskReportsOfTerm(i int) *peerDiskReports {
 	r := &c.replicas[i]
 	t := &r.reports.peerDisks
 	if t.term != r.st.Term {
@@ -103,13 +103,13 @@ func (c *Checker) checkPeerDiskReport(i int, e core.Event) *violation {
 		return c.excuse(exempt.ReportAfterStepDown)
 	}
 
-	var peer progress.Progress // it stays zero if the leader has no such peer
+	var peer progress.Progress // it stays zero unless e is about a peer of the leader that has a position k
 	r.core.Peers(func(p *progress.Progress) {
 		if p.ID == e.Replica && k >= 0 {
 			peer = *p
 		}
 	})
-	t := c.peerDiskReports(i)
+	t := c.peerDiskReportsOfTerm(i)
 
 	switch {
 	case e.Kind == core.EventDiskLost && peer.Lost:
@@ -144,7 +144,7 @@ func (c *Checker) checkPeerDisksReported(i int) *violation {
 		return nil
 	}
 
-	t := c.peerDiskReports(i)
+	t := c.peerDiskReportsOfTerm(i)
 	unreported := core.ReplicaID(0)
 	r.core.Peers(func(p *progress.Progress) {
 		k := c.position(p.ID)

@@ -122,7 +122,7 @@ func (c *Checker) checkReceived(i int, m *core.Message) *violation {
 		if k < 0 || c.record(i).members>>k&1 == 0 {
 			r.peers.nonMemberHeard = true
 		}
-		c.noteResponse(i, m)
+		c.noteReceivedByLeader(i, m)
 		c.noteHeard(i, k, m)
 	}
 	c.coverage.receive(c, i, m)

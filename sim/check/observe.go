@@ -13,16 +13,16 @@ import (
 // replica has done. One observation may cover many changes, and a later step judges its change by what an earlier step has
 // recorded. So the order of the steps matters, and another order would report violations in a correct cluster:
 //
-//	step               records                         relies on
+//	step               records                         must follow
 //	1. observeSanity
 //	2. observeTerm     the leader of the term
 //	3. observeEntries  entries, then what is committed  2: only a term's leader may append a new configuration
-//	4. observeReports  which reports are required       3: the configurations that the commit covers
+//	4. observeReports  the core.Events that are due     3: a committed change of members must be reported to the host
 //	5. observeMachine                                   3: only committed entries are applied, or are in a snapshot
 //	6. observeRole     the transfer of leadership       3: a leader's log, and the configuration that elected it
+//	                                                    4: that step reads the flag r.transfer.begunAgain, which this one clears
 //
-// A report is a core.Event for the host. Step 4 must precede step 6, because it requires a report of each transfer that step 6
-// has not recorded yet. r.st keeps the previous status until the end, because every step compares with it.
+// r.st keeps the previous status until the end, because every step compares with it.
 //
 // A step returns nil if all is well. So does c.excuse, which counts a check that was skipped on purpose.
 //
@@ -56,13 +56,15 @@ func (c *Checker) observe(i int) *violation {
 	o := observation{old: old, current: current}
 	o.newRoleOrTerm = current.Term != old.Term || current.Role != old.Role
 
-	// A message from a non-member must not make it a peer of the leader, and only a thorough observation examines the peers.
+	// A leader must not adopt a non-member as its peer just because it has received a message from it. checkReceived sets this
+	// flag for such a message. Only a thorough observation examines the peers, in checkPeers, which clears the flag.
 	mayHaveNewPeer := r.peers.nonMemberHeard
 	sampled := c.observations%invariantEvery == 0
 	o.thorough = sampled || o.newRoleOrTerm || current.Configuration != old.Configuration || mayHaveNewPeer
 
 	// A replica may rightly campaign, and learn in the same event that it is no longer a voter. It may also learn that it is a
 	// voter, and then campaign. So either log may entitle it: the previous one, which step 3 replaces, or the present one.
+	// The commit index goes with the log, because a configuration entitles its voters only until a later one is committed.
 	hasCampaigned := o.newRoleOrTerm && current.Role != core.RoleFollower
 	o.campaignInDoubt = hasCampaigned && !c.mayCampaign(i, old.Commit)
 

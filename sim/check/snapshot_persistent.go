@@ -12,16 +12,25 @@ import (
 //	marker     no data    to compact the log
 //	with data  the state  when a peer or the host needs a copy
 //
-// The replica follows three rules about failed saves:
+// After a failed save, the checker expects one delay, which doubles with each consecutive failure, and then a retry. Such a
+// replica differs from that model in three ways:
 //
-//  1. Each kind has its own count of failures in a row, and its own delay: 2 election timeouts, doubled for each further failure.
-//  2. A failure of either kind cancels the requests for data, and calls for a marker, because the log is still to be compacted.
-//  3. A success of either kind ends the delay of markers.
+//	(a) Each kind has its own count of consecutive failures, and its own delay.
+//	(b) A failure of either kind cancels the requests for data, and calls for a marker, because the log is still to be compacted.
+//	(c) A success of either kind ends the delay of markers.
 //
-// But with replica.Options.SnapshotData, it takes no markers, and has one count and one delay like any other replica. The checker
-// does not know that option. It keeps one count for both kinds, and only the delay of the last failure. The invariant is that
-// the functions below excuse at least the differences between that model and the replica, and nothing for other state
-// machines. They excuse more: any snapshot with data once the process has led, and with SnapshotData any missing retry.
+// The checker does not follow these differences exactly. It excuses the following, whether or not the replica is right, and it
+// excuses none of it for other state machines:
+//
+//	function                   excuses
+//	excusesPersistentSnapshot  one marker without a reason after each failed save, even during the delay
+//	                           any snapshot with data, once the process has led or its host has requested data
+//	excusesPersistentBackoff   the delay for any number of failures, once data was requested or such a snapshot has begun
+//	excusesPersistentNoRetry   a missing retry after a failed snapshot with data
+//	excusesPersistentWait      exceeding SnapshotBytes, until all delays since the last successful save have ended
+//
+// With replica.Options.SnapshotData, all snapshots have data, and the replica fits the model. The checker does not know that
+// option, so it grants these exemptions even then.
 //
 // For example, let the election timeout be 10 ticks. Without the exemptions, each of the last four rows would be a violation:
 //
@@ -41,9 +50,11 @@ type persistentPace struct {
 
 	dataRequested bool   // the host has requested a snapshot with data, at any time
 	dataBegun     bool   // a snapshot with data has begun, at any time
-	markerWanted  bool   // a save has failed, and no marker has begun since (rule 2)
+	markerExcused bool   // a save has failed, and no marker has begun since (b)
 	delaysEndAt   uint64 // the tick at which all delays since the last successful save have ended, or zero
 }
+
+// snapshot_pace.go and snapshot_requests.go call the next four methods when a snapshot is requested, begins, fails or is saved.
 
 func (p *persistentPace) noteRequest(data bool) {
 	if p.on && data {
@@ -53,7 +64,7 @@ func (p *persistentPace) noteRequest(data bool) {
 
 func (p *persistentPace) noteBegun(marker bool) {
 	if marker {
-		p.markerWanted = false
+		p.markerExcused = false
 	} else if p.on {
 		p.dataBegun = true
 	}
@@ -61,12 +72,12 @@ func (p *persistentPace) noteBegun(marker bool) {
 
 func (p *persistentPace) noteSaveFailed(delayEndsAt uint64) {
 	if p.on {
-		p.markerWanted = true
+		p.markerExcused = true
 		p.delaysEndAt = max(p.delaysEndAt, delayEndsAt)
 	}
 }
 
-// noteSaved records a successful save. No delay holds back a marker after it (rule 3).
+// noteSaved records a successful save. No delay holds back a marker after it (c).
 func (p *persistentPace) noteSaved() { p.delaysEndAt = 0 }
 
 // excusesPersistentSnapshot reports whether replica i may begin a snapshot for which the checker knows no reason.
@@ -74,16 +85,16 @@ func (c *Checker) excusesPersistentSnapshot(i int, marker bool) bool {
 	r := &c.replicas[i]
 	p := &r.pace.persistent
 
-	// When a snapshot with data has failed, the checker expects a delay. But that delay does not apply to markers (rule 1),
-	// so the marker of rule 2 may begin at once. This also excuses a marker that ignores the delay after a failed marker.
-	if marker && p.markerWanted {
+	// A failed snapshot with data calls for a marker (b), which need not wait for that failure's delay (a). The checker does not
+	// test which kind has failed, so it also overlooks a marker that ignores the delay after a failed marker.
+	if marker && p.markerExcused {
 		c.excuse(exempt.MarkerAfterFailedSave)
 		return true
 	}
 
-	// The checker takes any snapshot with a high enough index to satisfy a peer or a request, but a marker does not satisfy
-	// one that needs data. The replica remembers such a need even after it has stopped leading.
-	hasLed := r.contact.term != 0 // the last term that this process has led
+	// The checker sees no reason if the latest snapshot has a high enough index. But if that is a marker, a peer or the host may
+	// still need data. Only a leader learns of a peer's need, but the replica remembers it after it has stepped down.
+	hasLed := r.contact.term != 0 // the checks of reads record there the last term that this process has led
 	if p.on && !marker && (hasLed || p.dataRequested) {
 		c.excuse(exempt.SnapshotDataForPeers)
 		return true
@@ -92,7 +103,7 @@ func (c *Checker) excusesPersistentSnapshot(i int, marker bool) bool {
 }
 
 // excusesPersistentBackoff reports whether the delay that replica i announces may follow from another count of failures than
-// the checker's. The counts can differ only once the replica has had to do with both kinds (rule 1).
+// the checker's. The counts can differ only once a snapshot with data was requested or has begun (a).
 func (c *Checker) excusesPersistentBackoff(i int) bool {
 	p := &c.replicas[i].pace.persistent
 	if p.dataRequested || p.dataBegun {
@@ -103,7 +114,7 @@ func (c *Checker) excusesPersistentBackoff(i int) bool {
 }
 
 // excusesPersistentNoRetry reports whether replica i may begin nothing when the delay after its last failed save ends. That is so
-// if the failed snapshot had data: it is no longer wanted (rule 2), and a marker may be in a delay of its own (rule 1).
+// if the failed snapshot had data: it is no longer wanted (b), and a marker may be in a delay of its own (a).
 func (c *Checker) excusesPersistentNoRetry(i int) bool {
 	p := &c.replicas[i].pace
 	failedHadData := !p.own.marker // own is the snapshot that began last, so it is the one that has failed
@@ -115,7 +126,7 @@ func (c *Checker) excusesPersistentNoRetry(i int) bool {
 }
 
 // excusesPersistentWait reports whether replica i may put off a snapshot although the delay of its last failure has ended. The
-// longer delay of an earlier marker may still be running (rule 1).
+// longer delay of an earlier marker may still be running (a).
 func (c *Checker) excusesPersistentWait(i int) bool {
 	if c.view.Ticks(i) < c.replicas[i].pace.persistent.delaysEndAt {
 		c.excuse(exempt.PersistentRetryDelay)

@@ -9,25 +9,29 @@ import (
 // and waits for it. In an idle cluster, no new entry would remind a replica that has put the request off, so the host would wait
 // forever. A replica.SnapshotRequest has three fields:
 //
-//	Index   A snapshot meets the request only if it covers this entry. If the host passes zero, the replica fills in the highest
-//	        that it can cover. The checker receives the request after that.
-//	Data    A marker does not meet it. That is a snapshot without data, as a replica.Persistent state machine takes.
-//	Urgent  It does not wait for the delay after a failed save.
+//	Index   A snapshot meets the request only if it covers this entry. The checker never receives zero here, because the
+//	        replica has already replaced the host's zero by the highest index that it can cover.
+//	Data    A marker does not meet the request. A marker is a snapshot without data, of a state machine with its own disk.
+//	Urgent  The request does not wait for the delay after a failed save.
 //
 // The checker follows one request at a time, normally the host's last, and drops it if a save fails. The invariant is that this
-// request is met, or is blocked by something in requestBlocked, or was blocked or made at most one tick ago. The one tick is
+// request is met, or has an obstacle that requestMustWait lists, or had one or was made at most one tick ago. The one tick is
 // allowed because a replica whose obstacle has ended may wait for its next tick to act.
 //
+// The check has one precondition. A marker stops one entry short of the last that the replica has handed to its state machine.
+// A host whose replica takes markers must not name that last entry in a request without Data: the replica would rightly wait
+// for another entry, and the checker would report it.
+//
 // For example, the host requests a snapshot up to entry 30 at tick 5, while one up to entry 20 is being saved. That one becomes
-// durable at tick 9, and blocks the request until then. The replica must begin another at tick 9 or 10. If it has not by the
+// durable at tick 9, and is an obstacle until then. The replica must begin another at tick 9 or 10. If it has not by the
 // end of an event at tick 11, that is a violation.
 
 // snapshotRequests records which snapshots one process must take for its host, and which it may take.
 type snapshotRequests struct {
-	// unmet is the request that the checker follows. Its Index is zero if there is none. blockedAt is the last tick at which
-	// it was blocked, or else the tick at which it was made.
-	unmet     replica.SnapshotRequest
-	blockedAt uint64
+	// unmet is the request that the checker follows. Its Index is zero if there is none. excusedUntil is the last tick at
+	// which it had an obstacle, or else the tick at which it was made.
+	unmet        replica.SnapshotRequest
+	excusedUntil uint64
 	// highestIndex is the highest index in any request of the host.
 	highestIndex core.Index
 
@@ -43,16 +47,16 @@ type snapshotRequests struct {
 
 func (s *snapshotRequests) hasUnmet() bool { return s.unmet.Index != 0 }
 
-func (s *snapshotRequests) noteBlocked(now uint64) { s.blockedAt = now }
+func (s *snapshotRequests) noteObstacle(now uint64) { s.excusedUntil = now }
 
 func (s *snapshotRequests) notePeerNeeds(index core.Index) { s.peerIndex = max(s.peerIndex, index) }
 
-// noteSaveFailed drops the request. The replica cancels one for data, and meets any other with the retry that
-// checkRetryHonored requires.
+// noteSaveFailed drops the request, because a failed save cancels the requests for data. The replica keeps the others, but the
+// checker then requires only the retry (snapshot_retry.go), and does not check which entries that covers.
 func (s *snapshotRequests) noteSaveFailed() { s.unmet = replica.SnapshotRequest{} }
 
-// justifySnapshot reports whether the host or a peer is a reason to begin a snapshot. latest is the index of the replica's latest
-// durable snapshot. A request for data that only a marker covers is a reason too; excusesPersistentSnapshot allows for that.
+// justifySnapshot reports whether the host has forced a snapshot, or the host or a peer needs one beyond the index latest, which
+// is that of the replica's latest durable snapshot. It ignores Data: a snapshot that only replaces a marker needs an exemption.
 func (s *snapshotRequests) justifySnapshot(latest core.Index) bool {
 	return s.forced || s.highestIndex > latest || s.peerIndex > latest
 }
@@ -67,7 +71,7 @@ func (c *Checker) noteSnapshotRequest(i int, q replica.SnapshotRequest) {
 	outranked := s.hasUnmet() && s.unmet.Data && !q.Data
 	if !outranked {
 		s.unmet = q
-		s.blockedAt = now
+		s.excusedUntil = now
 	}
 
 	// The other parts of the property keep their own records of requests.
@@ -86,41 +90,40 @@ func (c *Checker) checkRequestHonored(i int) *violation {
 		s.unmet = replica.SnapshotRequest{}
 		return nil
 	}
-	if c.requestBlocked(i, now) {
-		s.noteBlocked(now)
+	if c.requestMustWait(i, now) {
+		s.noteObstacle(now)
 		return nil
 	}
-	if now > s.blockedAt+1 {
+	if now > s.excusedUntil+1 {
 		return c.violation(i, PropertySnapshotPace,
 			"it was asked for a snapshot up to entry %d (with data: %t), and has begun none since tick %d",
-			s.unmet.Index, s.unmet.Data, s.blockedAt)
+			s.unmet.Index, s.unmet.Data, s.excusedUntil)
 	}
 	return nil
 }
 
-// requestBlocked reports whether anything keeps replica i from beginning the requested snapshot at the tick now.
-//
-// It assumes that a snapshot can cover the last entry that was handed over. A marker cannot, so a host must not name that entry
-// in a request without Data, if its replica takes markers.
-func (c *Checker) requestBlocked(i int, now uint64) bool {
+// requestMustWait reports whether an obstacle keeps replica i from beginning the requested snapshot at the tick now.
+func (c *Checker) requestMustWait(i int, now uint64) bool {
 	r := &c.replicas[i]
 	p := &r.pace // p.handed is the last entry that the replica has handed to its state machine
 	switch {
 	case p.own.inProgress:
 		return true // it takes one snapshot at a time; this one may be the requested one
 	case p.handed < p.requests.highestIndex:
-		return true // a requested entry has not been handed over, and lower requests may wait with that one
+		// The replica merges the requests of a kind into the one with the highest index, and waits for that entry.
+		return true
 	case p.handed <= r.stored.submitted.Index:
 		return true // only a snapshot with a higher index can replace the one that it has
 	case p.handed < p.persistent.resumedIndex:
-		return true // its Persistent state machine has resumed at a later entry, which the log must reach first
+		return true // its state machine has started from its own disk at a later entry, so it lacks the state at p.handed
 	case !p.requests.unmet.Urgent && now <= p.retry.delayEndsAt:
-		return true // it is in the delay after a failed save; at its last tick, checkRetryHonored requires the snapshot instead
+		// It is in the delay after a failed save. The tick at which that expires is left to checkRetryHonored.
+		return true
 	case c.replaysEvicted(i):
 		return true // it is replaying entries that are only on its disk, and can take a snapshot only at one in memory
 	default:
-		// A snapshot contains the members, which a joining replica may not know yet. The snapshot may be at any index from the
-		// requested one on. If the members are known there, they are known at every later one, so this errs on the lenient side.
+		// A snapshot must contain the members as of its index, and a joining replica knows them only from some entry on. The
+		// checker requires no snapshot unless that entry is at or before the requested one.
 		return !c.knowsMembers(i, p.requests.unmet.Index)
 	}
 }

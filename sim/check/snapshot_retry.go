@@ -10,13 +10,15 @@ import (
 //
 //	Rule 1  After its nth consecutive failure, it announces a delay of min(2^n, 64) election timeouts.  checkRetryDelay
 //	Rule 2  When that delay expires, it begins a snapshot if one is possible.                           checkRetryHonored
+//	Rule 3  Until then, it begins a snapshot only if it has another reason, such as a request.          justifiesSnapshot
 //
-// A replica also starts counting anew if it has had nothing left to save. The checker does not follow that decision. It
-// bounds n from both sides instead:
+// A replica resets n when a save succeeds. It also resets n when it finds, after the delay, that it has nothing left to save.
+// That happens only if a leader's snapshot has meanwhile covered the entries of the failed one. The checker cannot always see
+// this second kind of reset, so it keeps two bounds on n. The latest snapshot is the durable one with the highest index.
 //
-//	n is at least   the failures since the replica's latest snapshot last changed. Until a later snapshot arrives from a
-//	                leader, the entries of the failed one are still to be saved, so the count must continue.
-//	n is at most    the failures since it last saved a snapshot, or let a delay expire with nothing to save.
+//	n is at least   the failures since the latest snapshot last changed, because no reset can have occurred among those
+//	n is at most    the failures since a reset that the checker has seen: a successful save, or a delay that has expired
+//	                when no snapshot was possible
 //
 // For example, let the election timeout be 10 ticks:
 //
@@ -28,8 +30,8 @@ import (
 //	 70   the delay expires                                                     begin a snapshot
 //	 72   that fails too                                        1         3     announce 20 to 80 ticks
 //
-// A replica whose state machine keeps its own files (replica.Persistent) backs off separately for two kinds of snapshot. The
-// checker keeps only one count, so each rule has an exemption for such a replica, in snapshot_persistent.go.
+// A replica whose state machine keeps its own files (replica.Persistent) backs off separately for snapshots with and without
+// data. The checker does not tell those apart, so each rule has an exemption for such a replica, in snapshot_persistent.go.
 
 // The first delay is 2 election timeouts, and five doublings lead to the limit of 64.
 const (
@@ -42,42 +44,46 @@ const (
 func retryTimeouts(n uint32) uint64 { return retryTimeoutsMin << min(n-1, retryDoublingsMax) }
 
 // saveRetry is what the checker remembers of the failed saves of one process. Only this file changes it. All ticks are the
-// replica's.
+// replica's. It is in one of three states:
+//
+//	state       retryPending  delayEndsAt  is entered when
+//	no failure  false         zero         the process starts, or any snapshot begins
+//	delayed     true          a tick       a save fails
+//	delay over  true          zero         the delay expires without a retry, or an urgent request cancels it
 type saveRetry struct {
+	retryPending bool
+	delayEndsAt  uint64
+
 	// failuresMin and failuresMax are the two bounds on n.
 	failuresMin, failuresMax uint32
-	// latestAtFailure is the index of the replica's latest durable snapshot when the last save failed.
+	// latestAtFailure is the index of the latest snapshot when the last save failed.
 	latestAtFailure core.Index
 
-	// retryPending is set from a failure until the next snapshot begins.
-	retryPending bool
-	// delayEndsAt is the tick at which the running delay expires. It is zero if no delay is running.
-	delayEndsAt uint64
-	// handedAtTicks is the last entry that the replica had handed to its state machine when it received the current event's
-	// ticks. It decides at a tick whether to retry, so entries from later in the event must not count. Ticks are an event's
-	// first input, so this is the value from the end of the previous event, or from the failure.
-	handedAtTicks core.Index
+	// handedBeforeTicks is the last entry that the replica had handed to its state machine before the current event's ticks,
+	// which are an event's first input. The replica decides at a tick whether to retry, so rule 2 must not count entries from
+	// later in the event. It is recorded at the failure, and then at the end of each event of the delay.
+	handedBeforeTicks core.Index
 }
 
-// delayed reports whether a delay has begun, and the checker has not recorded its end.
+// delayed reports whether the state is "delayed". It still is during the event in which the delay expires.
 func (s *saveRetry) delayed() bool { return s.delayEndsAt != 0 }
 
-// expired reports whether such a delay has run its full length at the tick now.
+// expired reports whether the state is "delayed", and the delay has run its full length at the tick now.
 func (s *saveRetry) expired(now uint64) bool { return s.delayed() && now >= s.delayEndsAt }
 
-// stillWanted reports whether the replica still lacks the snapshot that has failed: it has begun no other, and its latest one,
-// at the index latest, is no later than at the failure.
-func (s *saveRetry) stillWanted(latest core.Index) bool {
-	return s.retryPending && latest <= s.latestAtFailure
+// retryNeeded reports whether a replica whose highest snapshot is at index has yet to make up for a failed save: since the
+// failure, it has neither begun a snapshot nor obtained a later one.
+func (s *saveRetry) retryNeeded(index core.Index) bool {
+	return s.retryPending && index <= s.latestAtFailure
 }
 
-// justifiesSnapshot reports whether the last failure is a reason to begin a snapshot at the tick now: its delay expires in this
-// event, or has ended earlier and the snapshot is still wanted.
+// justifiesSnapshot reports whether the last failure is a reason to begin a snapshot at the tick now (rule 3). latest is the
+// index of the latest snapshot. checkSnapshotHasReason reports a snapshot that has neither this reason nor another.
 func (s *saveRetry) justifiesSnapshot(now uint64, latest core.Index) bool {
 	if s.delayed() {
-		return s.expired(now)
+		return s.expired(now) // this is the retry of rule 2
 	}
-	return s.stillWanted(latest)
+	return s.retryNeeded(latest) // the delay has ended without a retry, so that may come at any time
 }
 
 // beginRetryDelay records that a save of replica i has failed, and that it has announced a delay of so many ticks.
@@ -87,7 +93,7 @@ func (c *Checker) beginRetryDelay(i int, delayTicks uint64) {
 
 	latest := r.core.Status().Snapshot.Index // r.st, the last observed status, may be out of date in the middle of an event
 	if latest != s.latestAtFailure {
-		s.failuresMin = 0
+		s.failuresMin = 0 // the replica may have reset n since the previous failure
 	}
 	s.latestAtFailure = latest
 	s.failuresMin++
@@ -95,7 +101,7 @@ func (c *Checker) beginRetryDelay(i int, delayTicks uint64) {
 
 	s.retryPending = true
 	s.delayEndsAt = c.view.Ticks(i) + delayTicks
-	s.handedAtTicks = r.pace.handed
+	s.handedBeforeTicks = r.pace.handed
 }
 
 // checkRetryDelay checks rule 1 for the delay that beginRetryDelay has just recorded.
@@ -131,42 +137,45 @@ func (c *Checker) checkRetryHonored(i int) *violation {
 	s := &p.retry
 
 	if s.expired(c.view.Ticks(i)) {
-		if c.canSnapshot(i, s.handedAtTicks) && !c.excusesPersistentNoRetry(i) {
+		if c.canSnapshot(i, s.handedBeforeTicks) && !c.excusesPersistentNoRetry(i) {
 			return c.violation(i, PropertySnapshotPace,
 				"a save has failed, and at tick %d, when the next one was due, it begins none", s.delayEndsAt)
 		}
 
-		// The replica has nothing to save, so it must count anew. If the exemption has applied instead, its failed snapshot had
-		// data, and excusesPersistentBackoff then accepts any count.
+		// No snapshot was possible, so the replica must have reset n. The other way to get here is the exemption, which applies only
+		// after a failed snapshot with data. The bounds no longer matter then, because excusesPersistentBackoff accepts any n.
 		s.delayEndsAt = 0
 		s.resetCount()
 	}
 
-	s.handedAtTicks = p.handed // for the next event
+	s.handedBeforeTicks = p.handed // for the next event
 	return nil
 }
 
-// noteBegun records that a snapshot has begun, for any reason. The count continues, because that snapshot may fail too.
+// noteBegun records that a snapshot has begun, for any reason. That does not reset n, because that snapshot may fail too.
 func (s *saveRetry) noteBegun() {
 	s.retryPending = false
 	s.delayEndsAt = 0
 }
 
-// resetCount records that the next failure must be the first, as it is after a successful save.
+// resetCount records that the replica has reset n. notePublish calls it after a successful save.
 func (s *saveRetry) resetCount() {
 	s.failuresMin = 0
 	s.failuresMax = 0
 }
 
-// noteRequest is called after the replica has received the host's request q. submitted is the highest index of a snapshot that
-// the replica has, or whose final write it has submitted.
+// noteRequest records that the replica has received the host's request q for a snapshot up to q.Index. submitted is the index
+// of the highest snapshot that the replica has, or that waits only for its disk.
 //
-// An urgent request ends the delay early, so rule 2 no longer applies; snapshot_requests.go checks that the request is met. That
-// holds only if a snapshot is outstanding: the requested one or, for a request that any snapshot would meet, the failed one.
+// An urgent request cancels the delay, so rule 2 no longer applies; snapshot_requests.go checks instead that the request is met.
+// But the replica cancels the delay only if it has a snapshot to take:
+//
+//   - the requested one, if that is beyond submitted, or else
+//   - the retry. A request for data does not hasten that, because the retry only compacts the log, and need not have data.
 func (s *saveRetry) noteRequest(q replica.SnapshotRequest, submitted core.Index) {
-	requestedIsOutstanding := q.Index > submitted
-	failedIsOutstanding := !q.Data && s.stillWanted(submitted)
-	if q.Urgent && (requestedIsOutstanding || failedIsOutstanding) {
+	needsNewSnapshot := q.Index > submitted
+	hastensRetry := !q.Data && s.retryNeeded(submitted)
+	if q.Urgent && (needsNewSnapshot || hastensRetry) {
 		s.delayEndsAt = 0
 	}
 }

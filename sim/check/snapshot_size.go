@@ -8,10 +8,14 @@ import (
 // This file checks the part of PropertySnapshotPace that concerns the size of the log. A replica that overlooks its limit,
 // SnapshotBytes, fills its disk.
 //
-// The checker counts the bytes of the entries that the replica has handed to its state machine since a snapshot or a restore
-// last began. The invariant is that a batch of entries that leaves the count at SnapshotBytes or more begins a snapshot in the
-// same event, if one is possible. A batch requires nothing while a snapshot is in progress, or during the delay after a failed
-// save. The replica compares its count only when it hands over a batch, so the end of a snapshot requires nothing either.
+// The checker counts the bytes of the entries that the replica has handed over, that is, given to its state machine, since a
+// snapshot or a restore last began. The invariant is that a batch of entries that leaves the count at SnapshotBytes or more
+// begins a snapshot in the same event, unless
+//
+//   - a snapshot is in progress, or the replica is in the delay after a failed save (countHanded), or
+//   - no snapshot is possible, or one of two exemptions applies (checkSizeLimitHonored).
+//
+// The replica compares its count only when it hands over a batch, so nothing is required when such an obstacle ends.
 //
 // For example, let SnapshotBytes be 100:
 //
@@ -24,16 +28,18 @@ import (
 
 // sizeCount is the count of one process towards SnapshotBytes.
 type sizeCount struct {
-	// The count covers the entries after this index, up to snapshotPace.handed. It starts at the snapshot on the disk.
+	// The count covers the entries after this index, up to the last one handed over (snapshotPace.handed). When a process
+	// starts, it is the index of the snapshot on its disk.
 	after core.Index
 	// limitReached is set if a batch of the current event requires a snapshot, and none has begun since.
 	limitReached bool
 
-	// estimated is set if the process has started with evicted entries, which are on disk but not in memory, and the count
-	// has not restarted since. The replica then knows the size of the entries up to handedAtStart only roughly, and that of
-	// later ones exactly.
-	estimated     bool
-	handedAtStart core.Index
+	// A state machine with its own disk starts with the entries up to appliedAtStart already applied. They are not handed over
+	// again, but those after the snapshot count too, because they are still in the log.
+	appliedAtStart core.Index
+	// estimated is set if the process has started without loading its whole log into memory. The replica can then only estimate
+	// the size of the entries up to appliedAtStart. checkRestart sets both fields, and restartAfter clears this one.
+	estimated bool
 }
 
 // restartAfter restarts the count, because a snapshot or a restore has begun with the entries up to index.
@@ -79,11 +85,13 @@ func (c *Checker) checkSizeLimitHonored(i int) *violation {
 	if !c.canSnapshot(i, p.handed) {
 		return nil
 	}
-	// The replica may underestimate the entries from before its start, so the later ones must reach the limit alone.
-	if p.size.estimated && c.sizes.between(p.size.handedAtStart, p.handed) < c.view.SnapshotBytes() {
+	// The replica's estimate may be too low, so a snapshot is required only once the entries that it has handed over, and so
+	// measured exactly, reach the limit alone.
+	if p.size.estimated && c.sizes.between(p.size.appliedAtStart, p.handed) < c.view.SnapshotBytes() {
 		return c.excuse(exempt.LateFirstSnapshot)
 	}
-	// A replica.Persistent state machine has two delays after failed saves. p.retry has only the last failure's.
+	// A state machine with its own disk has a separate delay for each of two kinds of snapshot. countHanded has considered only
+	// the delay after the last failure, but a longer one after an earlier failure may still be running.
 	if c.excusesPersistentWait(i) {
 		return nil
 	}
