@@ -110,9 +110,9 @@
 // cluster to package check, and monitor_calls.go makes a host's calls at any moment. The other files are checks, by subject:
 //
 //	leadership          monitor_elections.go, monitor_transfers.go, monitor_step_down.go, monitor_leader.go
-//	membership          monitor_blocked.go, monitor_promotions.go
-//	reads               monitor_reads.go, monitor_reads_steps.go
-//	snapshot transfers  monitor_streams.go, monitor_streams_chunks.go, monitor_streams_incoming.go
+//	membership          monitor_blocked.go, monitor_promotions.go, monitor_promotions_evidence.go
+//	reads               monitor_reads.go, monitor_reads_unconfirmed.go, monitor_reads_early.go, monitor_reads_steps.go
+//	snapshot transfers  monitor_streams.go, monitor_streams_chunks.go, monitor_streams_rewinds.go, monitor_streams_incoming.go
 //	disks               monitor_durability.go, monitor_writes.go, monitor_backlog.go
 //	messages            monitor_messages.go, monitor_traffic.go
 //	time                monitor_timers.go, monitor_logtime.go
@@ -129,7 +129,8 @@
 //	drill_priority.go          the transfer to a voter of higher priority
 //	drill_failover.go          the election after a leader has crashed or is cut off
 //	drill_succession.go        a leader that resigns, is removed or has a stalled disk
-//	drill_clients.go           runs the next four drills, in which clients write
+//	drill_clients.go           runs the four drills in which clients write: traffic, catch-up, stream and expiry
+//	drill_traffic_period.go    a period in which messages are counted
 //	drill_traffic.go           the budget of messages in a steady cluster
 //	drill_catch_up.go          the budget of messages for a replica that catches up from the log
 //	drill_stream.go            the time for one that catches up from a snapshot
@@ -137,7 +138,8 @@
 //	drill_calm.go              the steps of the calm
 //	drill_calm_normal.go, drill_calm_reopening.go
 //	                           the return to normal, of the members and of the leader's windows
-//	drill_calm_bounds.go       how many writes that may take
+//	drill_calm_effects.go      what counts as normal
+//	drill_calm_bounds.go       how many writes the return may take
 //	drill_calm_procedures.go   the requests that must then succeed at once
 //	drill_calm_rest.go         what faults may have left on disks and in memory
 //

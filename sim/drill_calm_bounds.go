@@ -10,9 +10,9 @@ import (
 // derives how many such writes that may take. drill_calm_normal.go makes them.
 //
 // The slowest effect is a replica's estimate of its disk's latency. While that is above half an election timeout, the replica
-// is unfit: it declines to take over leadership, and says so in its responses to appends. The estimate changes with each
-// write that becomes durable (core/disk.go). A slow one raises it to the time waited. A fast one lowers it to three quarters,
-// rounded down.
+// is unfit: it declines to take over leadership, and says so in its responses to appends. The estimate changes whenever the
+// disk has stored something (core/disk.go). A slow disk raises it, at most to the time waited. A fast one lowers it to three
+// quarters, rounded down.
 //
 // In the calm every disk is fast, and each entry is applied before the next is appended, so each is a separate write to every
 // disk. A member is therefore fit after a number of writes that follows from its longest wait for its disk.
@@ -81,8 +81,8 @@ func (d *driller) writesToFast(h *host) (writes int) {
 	longerTimeout := uint64(s.ElectionTicks)
 	shorterTimeout := uint64(cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks))
 
-	// The estimate is at most the longest wait, which the host has measured. It is also at most stallTimeouts (10) election
-	// timeouts, because the replica takes so long a wait for a stall, and counts that as a single timeout.
+	// The estimate is at most the longest wait, which the host has measured. And no wait of stallTimeouts (10) election timeouts
+	// or more enters the estimate in full: the replica regards it as a stall, which says little about the disk's usual latency.
 	longestWaitTicks := h.writes.busyTicksMax
 	estimateTicks := min(longestWaitTicks, stallTimeouts*longerTimeout)
 	for estimateTicks > shorterTimeout/2 {

@@ -5,25 +5,21 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // In the calm, the last phase of a run, no fault is left and every disk is fast. This file checks one part of PropertyCalm: after
 // a bounded number of writes, the cluster is normal. A write is one entry that the leader is asked to append. Normal means that
-// no running member shows an effect of the faults, neither in its own state (abnormalReplica) nor in the leader's view of it
-// (abnormalProgress).
+// no running member shows an effect of the faults; drill_calm_effects.go lists those.
 //
-// Most effects end by themselves, or with the next append and its response. One fades only gradually, and with writes: a
-// replica whose disk was slow calls itself unfit to lead until it has seen that the disk is fast. So the bound is in writes,
-// not in time. drill_calm_bounds.go derives two numbers from that effect:
+// The bound is in writes, not in time, because one effect fades with each entry that a replica stores: after its disk was slow,
+// it calls itself unfit to lead until it has seen that the disk is fast. drill_calm_bounds.go derives two numbers from that:
 //
 //	least    The writes continue until then even if all looks normal, because not every replica shows that it is unfit.
 //	most     A cluster that is not normal by then fails the run. It is at least 3, and never below least.
 //
-// For the other effects, those 3 writes are the requirement that this check sets, and are not derived.
+// Every other effect ends by itself, or with the next append and its response, so the check allows it no further writes.
 //
 // For example, let least be 2 and most be 10. The cluster is judged whenever all members have applied the latest write. If a
 // follower still says that it is unfit after write 6, but not after write 7, the check passes then. If it still says so after
@@ -38,13 +34,13 @@ func (d *driller) returnToNormal() bool {
 	)
 	for {
 		// The deadline is that of an election, because one may have interrupted the last write.
-		if !d.require(electTimeouts, "the last write", func() string { return d.lagging(lastWrite) }) {
+		if !d.require(electTimeouts, "the last write", func() string { return d.whyNotReady(lastWrite) }) {
 			return false
 		}
 
-		// abnormal also demands that each member has synced the last write, and that the leader knows it. lagging does not
-		// wait for that, so this relies on timing: the wait looks once in each tick, and a sync or a message takes at most an
-		// eighth of a tick. A member that is late costs another write, or fails the run after the last one.
+		// The members have applied the last write, but abnormal also demands that the leader knows them to have synced it. There
+		// has been time for that. The wait for the write's answer has run for at least a whole tick, and in the calm the append,
+		// the sync and the response each take at most an eighth of one.
 		leader := &d.hosts[d.leader()]
 		bounds := d.writesToNormal(leader)
 		effect := d.abnormal(leader, lastWrite)
@@ -69,6 +65,7 @@ func (d *driller) returnToNormal() bool {
 
 		// A write may fail because leadership moves: to a voter of higher priority, until the first write has taken the
 		// priorities away, or because a removed replica has returned with a later term. That is excused drillAttempts times.
+		// Nothing in the calm gives a leader cause to step down without a transfer or a later term.
 		leadershipMoved := leader.role.term != term || answer.Reason == core.RefusedTransferring
 		if !leadershipMoved || interruptions >= drillAttempts {
 			d.failCalm(leader.index, "an update of its address was answered: %v, %v", answer.Kind, answer.Reason)
@@ -97,9 +94,9 @@ func (d *driller) writeInCalm(leader *host, n int) replica.Answer {
 	return answer
 }
 
-// lagging describes what must still happen before the cluster is judged, or returns "". There must be a leader with no request,
-// change or transfer in progress, and each running member must follow it in its term and have applied the entry at index.
-func (d *driller) lagging(index core.Index) string {
+// whyNotReady describes what must still happen before the cluster is judged, or returns "". There must be a leader with no
+// request, change or transfer in progress. Each running member must follow it in its term, and have applied the entry at index.
+func (d *driller) whyNotReady(index core.Index) string {
 	l := d.leader()
 	if l < 0 {
 		return "there is no leader"
@@ -118,78 +115,4 @@ func (d *driller) lagging(index core.Index) string {
 		}
 	}
 	return ""
-}
-
-// abnormal describes an effect of the faults that remains, or returns "" if the cluster is normal. All running members must have
-// applied the entry at index. Later entries may be in flight, because a state machine's timer can make the leader append some.
-func (d *driller) abnormal(leader *host, index core.Index) string {
-	peers := d.peersOf(leader.replica.Core())
-	for _, h := range d.members(leader) {
-		if effect := abnormalReplica(h, index); effect != "" {
-			return effect
-		}
-		if h == leader {
-			continue
-		}
-		if effect := abnormalProgress(leader, h.id, &peers[h.index], index); effect != "" {
-			return effect
-		}
-	}
-	return ""
-}
-
-// abnormalReplica describes an effect in a member's own state, or returns "".
-func abnormalReplica(h *host, index core.Index) string {
-	raft := h.replica.Core()
-	st := raft.Status()
-
-	// Its disk has the entry at index and the replica's current term, and it misses no entries from a corruption.
-	if st.Persisted < index || st.DurableTerm != st.Term || st.Missing != (core.EntryID{}) {
-		return fmt.Sprintf("replica %d still waits for its disk or for missing entries: %+v", h.id, st)
-	}
-	// No read or leadership transfer has outlived its request.
-	if st.ReadsWaiting != 0 || st.Successor != 0 {
-		return fmt.Sprintf("replica %d still has reads or a transfer pending: %+v", h.id, st)
-	}
-	// Its count of unapplied bytes has not leaked. Such a leak would make it refuse entries one day.
-	if st.Applied == st.Last.Index && raft.UnappliedBytes() != 0 {
-		return fmt.Sprintf("replica %d has applied its whole log, but counts %d bytes as waiting", h.id, raft.UnappliedBytes())
-	}
-	return ""
-}
-
-// abnormalProgress describes an effect in p, which is the leader's view of the member id, or returns "".
-func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, index core.Index) string {
-	raft := leader.replica.Core()
-
-	// The leader knows that the member has the entry, and sends it further ones without waiting for each response. Busy
-	// would limit it to one append for each heartbeat, because the member's state machine has lagged.
-	if p.State != progress.Replicate || p.Match < index || p.Busy {
-		return fmt.Sprintf("the leader does not pipeline entries to replica %d: state %v, match %d of %d, busy %t",
-			id, p.State, p.Match, index, p.Busy)
-	}
-
-	// The window holds the appends in flight. Once all entries are acknowledged, it is empty and admits another.
-	acknowledgedAll := p.Match == raft.Status().Last.Index
-	if acknowledgedAll && (p.Window.Len() != 0 || p.Window.Bytes() != 0 || p.Window.Full()) {
-		return fmt.Sprintf("replica %d has the whole log, but its window holds %d appends of %d bytes, or is full",
-			id, p.Window.Len(), p.Window.Bytes())
-	}
-
-	// The leader does not believe that the member cannot take entries (Blocked), misses some after a corruption (Missing), or has
-	// a wiped disk (Lost). Unfit means that it would decline leadership, which counts only for a voter.
-	c := raft.Configuration()
-	unfitVoter := p.Unfit && spec.Votes(&c, id)
-	if p.Blocked || p.Missing || p.Lost || unfitVoter {
-		return fmt.Sprintf("the leader still cannot rely on replica %d: blocked %t, missing entries %t, lost %t, unfit to lead %t",
-			id, p.Blocked, p.Missing, p.Lost, p.Unfit)
-	}
-	return ""
-}
-
-// peersOf returns a leader's view of the replicas, by position. It is zero for a replica of which the leader has none.
-func (d *driller) peersOf(leader *core.Raft) []progress.Progress {
-	peers := make([]progress.Progress, len(d.hosts))
-	leader.Peers(func(p *progress.Progress) { peers[p.ID-1] = *p })
-	return peers
 }

@@ -78,7 +78,7 @@ func (d *driller) staysNormal(after string, leader *host, term core.Term) bool {
 		if d.leader() != leader.index || leader.role.term != term {
 			return fmt.Sprintf("replica %d does not lead term %d", leader.id, term)
 		}
-		if wrong := d.lagging(index); wrong != "" {
+		if wrong := d.whyNotReady(index); wrong != "" {
 			return wrong
 		}
 		return d.abnormal(leader, index)

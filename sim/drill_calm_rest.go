@@ -15,17 +15,17 @@ import (
 //	checkDiskUse    PropertyLeftovers    An idle write-ahead log holds no more disk space than it needs.
 //	checkRest       PropertyCalm         Each member comes to rest in the state that a restart would give it.
 //
-// The second check needs no list of what a fault may change. trial.Leftovers, which despite its name serves
-// PropertyCalm, starts a second replica on a copy of the member's storage. It compares all fields of the two, except those for
-// which it knows a reason to differ.
+// The second check needs no list of what a fault may change. trial.Leftovers starts a second replica on a copy of the member's
+// shadow, which is an in-memory storage that has received the same writes as its disk. It compares all fields of the two
+// replicas, except those for which it knows a reason to differ.
 //
 // For example, a save of a snapshot has failed three times, and the replica waits 8 election timeouts before it tries again. A
 // restarted replica has no such delay, so the two differ. The check waits, the retry succeeds, and the difference is gone. If
 // the replica kept its count of failures after that success, the run would fail after 70 election timeouts.
 
-// checkDiskUse has each idle write-ahead log return the space that it keeps for reuse. trim then returns an error if it still
-// has spare files, misreports its usage, or has too many segment files. The limit is 2 more than twice its needed bytes would
-// fill.
+// checkDiskUse has each idle write-ahead log return the space that it keeps for reuse. trim then returns an error if the log
+// still has spare files, misreports its usage, or has too many segment files. If its data would fill n segments, it may have
+// 2n + 2, because segments may be half empty on average, and the first and the last may hold next to nothing.
 func (d *driller) checkDiskUse() {
 	for i := range d.hosts {
 		h := &d.hosts[i]

@@ -20,8 +20,8 @@ import (
 //	pages sent         3·bytes/(full page) + 4         pages are a third full on average, except for four short ones
 //	rejections         terms + 2 + heartbeats          one for each conflicting term, not for each entry
 //
-// Only the rejected probes that carry entries count as pages; empty probes, such as heartbeats, count only as rejections. So a
-// leader that needs many probes must not put a full page into each.
+// A probe with entries is a page too. An empty one, such as a heartbeat, counts only if it is rejected. So a leader that needs
+// many probes must not put a full page into each.
 //
 // The constants below explain the numbers. For example, a replica lacks 20 entries of 100 bytes, and has entries of one other
 // term in their place. A full page has 500 bytes, and there is time for 3 heartbeats. If the leader sends one rejected probe
@@ -125,7 +125,7 @@ func (d *driller) reconnectAndCount(returning *host) drillEnd {
 	if !d.await(electTimeouts, caughtUpOrDeposed) {
 		return drillAbandoned(reasonUnstable) // the recovery after the drill reports a replica that never catches up
 	}
-	if d.leader() != l || leader.role.term != term || !d.traffic.on { // the start of any process clears traffic.on
+	if d.leader() != l || leader.role.term != term || !d.traffic.counting { // the start of any process clears traffic.counting
 		return drillAbandoned(reasonLeaderChanged)
 	}
 
@@ -136,7 +136,7 @@ func (d *driller) reconnectAndCount(returning *host) drillEnd {
 		return drillAbandoned(reasonNeedsSnapshot)
 	}
 
-	limits := &d.scenario.Limits
+	limits := &d.scenario.Limits // the limits may change during the faults, but the healing restores these
 	budget := catchUpBudget{
 		lackedEntries:    uint64(leaderCore.Status().Last.Index - mismatch.lastShared),
 		conflictingTerms: mismatch.conflictingTerms,
@@ -163,7 +163,8 @@ type catchUpBudget struct {
 // excess describes the first count that exceeds the budget, or returns "". sent has the leader's messages, and received the
 // replica's.
 func (b *catchUpBudget) excess(sent, received *linkTraffic) string {
-	// The size of a rejected probe is taken to be that of the average page, plus one because the division rounds down.
+	// The counts do not say which pages were rejected, so a probe is estimated as an average page, rounded up. If it was larger,
+	// the rest must fit into the margin of wasteFactor.
 	pageEntries := sent.entries/max(sent.pages, 1) + 1
 	entriesMax := wasteFactor*b.lackedEntries + wastedProbes*pageEntries
 

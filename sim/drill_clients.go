@@ -40,7 +40,7 @@ func (d *driller) drillWithClients(kind plan.Drill, run func(leader int) drillEn
 		}
 
 		end := run(d.leader())
-		d.traffic.on = false // stops the counting of messages, if the attempt has begun it
+		d.traffic.counting = false // stops the counting of messages, if the attempt has begun it
 
 		// A catch-up is abandoned if the leader has compacted the entries to be counted, and it would do so again.
 		worthRepeating := end.outcome == DrillAbandoned && end.reason != reasonNeedsSnapshot

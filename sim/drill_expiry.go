@@ -22,7 +22,7 @@ import (
 // The check leaves out members that have an excuse (mayLagBehindTimer), and two states of a user's timer.
 //
 // For example, with an election timeout of 10 ticks, a client writes a key at tick 100 with a time to live of 30 ticks. Its
-// deadline is 130, and it may remain until 140. The drill waits until 150, and then fails the run if any member still has it.
+// deadline is 130, and it may remain until 140. The drill waits until 150, and then fails the run if its timer is still due.
 // The check asks only for the timers that are due, so a store that drops the timer but keeps the key passes.
 
 const (
@@ -64,7 +64,7 @@ func (d *driller) checkOverdueTimers(leader int) {
 	timer := &d.hosts[leader].machine.timer
 	if timer.stopped {
 		// The simulator hides a periodic timer from its replica some time after the faults, so that the log can stop growing.
-		// That counts as an exemption. The leader appends nothing for that timer, so the followers' timers stay due.
+		// The leader then appends nothing for that timer, so the followers' timers stay due.
 		return
 	}
 	if timer.catchingUp {

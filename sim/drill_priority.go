@@ -25,14 +25,13 @@ import (
 //
 // A leader that has begun the transfer refuses further entries, so the target then catches up and takes over.
 //
-// The load can miss a tick in two ways. The leader's clock may be fast (see awaitTakeover). Or the leader may refuse the
-// entry, which is a configuration change, because the previous one is not committed yet. Either can let a leader that waits
-// for the whole log pass, but fails no correct one.
+// A tick can go without its entry: if the leader's clock is fast, or if the leader refuses the entry, which is a configuration
+// change, because the previous one is not committed yet. That may let a faulty leader pass, but fails no correct one.
 
 // These are in election timeouts.
 const (
-	// priorityWaitTimeouts is how long a leader waits after its election before it transfers leadership for priority.
-	// doubledWaitTimeouts is how long it waits after such a transfer has failed, before it begins a second one.
+	// priorityWaitTimeouts is how long a leader waits after its election before it transfers leadership for priority. Each
+	// such transfer doubles the wait, whatever its outcome, so doubledWaitTimeouts precedes a second one.
 	priorityWaitTimeouts = 8
 	doubledWaitTimeouts  = 2 * priorityWaitTimeouts
 
@@ -43,9 +42,8 @@ const (
 
 // attemptPriority gives a voter priority 1. That voter must then lead within takeoverTimeouts.
 //
-// The bound is derived for the first attempt, which a correct leader passes unless something else intervenes. The later ones
-// are only further chances before the run fails, so they need no bound of their own. They may be harder to pass: each draws a
-// target anew, while an earlier target may still have priority 1, and the leader's wait may have doubled.
+// The run fails only if every attempt misses that bound, and a correct leader meets it in the first, unless something else
+// intervenes. So only the first attempt needs the bound's assumptions to hold. The later ones are merely further chances.
 func (d *driller) attemptPriority(a attempt) drillEnd {
 	leader := a.leader
 	before := leader.replica.Core().Configuration()
@@ -54,9 +52,8 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 		return drillSkipped(reasonNoOtherVoter)
 	}
 
-	// The bound assumes that the leader's wait has not doubled. Each transfer for priority doubles it, and a replica may
-	// remember that after the priorities are gone (core/priority.go). So the run must have had no priorities before the first
-	// attempt: neither the scenario's, nor any that this drill has given when it ran earlier.
+	// The bound assumes that the leader's wait has not doubled. A replica may remember a doubling after the priorities are gone.
+	// So there must never have been any: neither the scenario's, nor those of an earlier run of this drill.
 	if mayHavePriorities(d.scenario) {
 		return drillSkipped(reasonPriorities)
 	}
@@ -80,8 +77,8 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 		return drillAbandoned(reasonLeaderChanged) // its process has ended
 	}
 
-	// A membership change that promotes a learner is only planned until that has caught up. It then takes effect as a whole,
-	// and may demote or remove the target.
+	// Even a stable cluster can have a membership change that waits to promote an unreachable learner. If that has taken effect
+	// meanwhile, it may also have demoted or removed the target.
 	if d.promotedSince(&before) {
 		return drillAbandoned("a planned promotion has changed the voters")
 	}

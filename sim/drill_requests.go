@@ -69,8 +69,8 @@ func (d *driller) attemptSnapshot(a attempt) drillEnd {
 	wanted := leader.replica.Core().Status().Applied
 	if leader.machineDisk != nil {
 		// Such a state machine takes a marker: a snapshot without data, which only lets the log be compacted. A follower may
-		// then need a snapshot with data, which can replace the marker only with a higher index. So that it needs no new
-		// entry for that, a marker ends one entry before the last applied one.
+		// then need a snapshot with data, which can replace the marker only with a higher index. A marker therefore ends
+		// one entry before the last applied one, which leaves a higher index without any new entry.
 		wanted = max(wanted, 1) - 1
 	}
 

@@ -78,11 +78,12 @@ func (d *driller) recoverAgain() {
 	d.result.RecoveryBoundTicks = firstBoundTicks
 }
 
-// stable reports whether all running members follow a leader that has no membership change or transfer left to finish. No
-// member of a stable cluster has a disk that was wiped or rolled back (host.lost).
+// stable reports whether all running members follow a leader that has no transfer in progress, and no membership change that it
+// could finish. A change may still be planned, and wait for an unreachable replica. No member of a stable cluster has a disk that
+// was wiped or rolled back (host.lost).
 func (d *driller) stable() bool {
 	l := d.leader()
-	return l >= 0 && d.followedByMembers(l) && d.settled() // settled: it has nothing left to finish
+	return l >= 0 && d.followedByMembers(l) && d.settled() // settled tests for transfers and changes
 }
 
 // allowLeaderChange suspends the check of PropertyLeaderKept, which fails a run whose leader steps down without a cause
@@ -115,7 +116,7 @@ func (d *driller) members(leader *host) (members []*host) {
 // otherVoter draws a running voter other than id. It returns zero if there is none. The cluster must be stable,
 // so that the voter has the disk on which the leader relies.
 func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.ReplicaID {
-	var candidates uint64 // a bit set, by id
+	var candidates uint64 // bit v stands for the replica with id v
 	for _, v := range c.Voters {
 		if v != id && d.hosts[v-1].replica != nil {
 			candidates |= 1 << v

@@ -13,8 +13,8 @@ import (
 // member in two periods: while the cluster is idle, and while clients make one write after another.
 //
 // In a period with n new entries and at most b heartbeat intervals, the work needs one append for each entry, one append as
-// the heartbeat of each interval, and one response to each append. The budget bounds only the totals, and allows twice the
-// need. So another correct implementation fits too, even one whose heartbeats are not empty:
+// the heartbeat of each interval, and one response to each append. The budget allows twice the need, and an entry in each
+// heartbeat, so that another correct implementation fits too:
 //
 //	sender    count            budget              why
 //	leader    entries          2n + b              each twice, and one entry in each heartbeat
@@ -23,9 +23,14 @@ import (
 //	member    responses        2·appends + early   each twice; early appends were sent before the period, and are answered in it
 //	member    other messages   0                   as for the leader, but chunks of snapshots are not counted
 //
-// For example, 6 writes take 20 ticks, and the heartbeat interval is 5 ticks. Then n is 6, and b is 20/5 + 2 = 6; see
-// heartbeatsMax. The leader may send each member 18 entries in 24 appends. One that repeats all 6 entries with each of its 4
-// heartbeats sends up to 30, and fails the run.
+// For example, 6 writes take 20 ticks, and the heartbeat interval is 5 ticks. Then n is 6, and b is 20/5 plus a slack of 2, or 6.
+// The leader may send each member 18 entries in 24 appends. One that repeats all 6 entries with each of its 4 heartbeats sends
+// up to 30, and fails the run.
+//
+// The drill also gives two other checks the undisturbed cluster that they need. Neither affects the budget:
+//
+//	checkOverdueTimers    No state machine has a timer that is more than an election timeout late. The drill calls it.
+//	traffic.checkTimely   A request takes only a few round trips. The monitors call it for each, while messages are counted.
 
 const (
 	// wasteFactor is by how much the messages may exceed the need, here and in drill_catch_up.go.
@@ -33,8 +38,7 @@ const (
 	// steadyWrites is how many writes the second period has.
 	steadyWrites = 6
 
-	// The rest are in election timeouts. quiesceTimeouts lets the messages of the recovery die down. It exceeds the 1 timeout
-	// by which checkOverdueTimers lets a timer be late.
+	// The rest are in election timeouts. quiesceTimeouts lets the messages of the recovery die down, and late timers fire.
 	quiesceTimeouts = 2
 	// idlePeriodTimeouts is the length of the first period.
 	idlePeriodTimeouts = 2
@@ -44,10 +48,6 @@ const (
 
 // drillSteadyTraffic counts the messages of an idle cluster, and then those of one write after another. A check that fails ends
 // the run, and the caller then ignores the result.
-//
-// The drill also hosts two checks that need an undisturbed cluster, and do not affect the budget. It calls
-// checkOverdueTimers, which requires that no state machine has a timer that should have fired. And while traffic.on is set,
-// each replica's monitor passes every applied request to traffic.checkTimely, which bounds its latency in round trips.
 func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	c := d.hosts[leader].replica.Core().Configuration()
 	starts := d.startsAndStops()
@@ -65,9 +65,9 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 	}
 	idle.check(&c)
 
-	// These reads are only for checkTimely. traffic.on says that the counting continues: the start of any process clears it.
+	// These reads are only for checkTimely. The counting continues meanwhile, unless a process starts.
 	d.readAtEachMember(&c)
-	if !d.stays(leader, afterReadsTimeouts) || !d.traffic.on {
+	if !d.stays(leader, afterReadsTimeouts) || !d.traffic.counting {
 		return drillAbandoned(reasonLeaderChanged)
 	}
 
@@ -77,8 +77,7 @@ func (d *driller) drillSteadyTraffic(leader int) drillEnd {
 			return drillAbandoned(reasonUnanswered)
 		}
 	}
-	// Unlike stays, this does not compare terms. If the leader was deposed and re-elected during the writes, the messages of
-	// that election exceed the budget.
+	// The terms are not compared. Without faults a leader has no cause to be elected anew, so its vote requests count as waste.
 	if d.leader() != leader {
 		return drillAbandoned(reasonLeaderChanged)
 	}
@@ -104,54 +103,10 @@ func (d *driller) readAtEachMember(c *core.Configuration) {
 	}
 }
 
-// A trafficPeriod is a period in which the messages between a leader and its members are counted.
-type trafficPeriod struct {
-	d      *driller
-	leader *host
-	// These are the leader's clock and the end of its log when the period began.
-	beganAtTick uint64
-	lastBefore  core.Index
-}
-
-// beginTrafficPeriod resets the counts of all links, and begins to count.
-func (d *driller) beginTrafficPeriod(leader int) *trafficPeriod {
-	h := &d.hosts[leader]
-	d.traffic.begin(d.world, h)
-	return &trafficPeriod{d: d, leader: h, beganAtTick: h.clock.Delivered, lastBefore: h.replica.Core().Status().Last.Index}
-}
-
-// heartbeatsSlack is added to the whole heartbeat intervals of a period: one heartbeat for the remainder, because a period
-// may begin just before a heartbeat is due, and one as a margin.
-const heartbeatsSlack = 2
-
-// heartbeatsMax returns the most heartbeats that the leader can have sent to each replica since the period began.
-func (p *trafficPeriod) heartbeatsMax() uint64 {
-	// A replica knows its own interval, and the one on which all replicas last agreed. The shorter gives more heartbeats.
-	configured := &p.leader.configured
-	intervalTicks := uint64(min(configured.own.heartbeat, configured.agreed.heartbeat))
-	return (p.leader.clock.Delivered-p.beganAtTick)/intervalTicks + heartbeatsSlack
-}
-
-// earlyAppendsMax estimates how many appends were sent to a replica before the period, and were unanswered when it began.
-func (p *trafficPeriod) earlyAppendsMax() uint64 {
-	// One append with an entry and one heartbeat may have been sent just before. So may a further heartbeat for each interval
-	// that fits into a round trip. wayNanos is the longest time that a message of this period was in flight. It stands for
-	// the earlier messages too, because the cluster had no faults then either. The budget's second response to each append is
-	// the margin.
-	const sentJustBefore = 2
-	d := p.d
-	roundTripNanos := 2 * d.traffic.wayNanos
-
-	// Before the period, the leader may have had another interval. A scenario has at most two, and HeartbeatTicks is the
-	// shorter.
-	intervalNanos := d.scenario.TickNanos * uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks())
-	return sentJustBefore + roundTripNanos/intervalNanos
-}
-
 // whyDisturbed returns why the budget does not apply to a period that ends now, or "" if it does.
 func (p *trafficPeriod) whyDisturbed() string {
-	if !p.d.traffic.on {
-		return reasonLeaderChanged // a process has started, which stops the counting, because it needs more messages
+	if !p.d.traffic.counting {
+		return reasonLeaderChanged // the reason also stands for a process that has started, and so needs more messages
 	}
 	if p.leader.replica.Core().Status().Successor != 0 {
 		return reasonPriorities // a transfer to a voter of higher priority is in progress, and its election takes messages

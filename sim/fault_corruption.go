@@ -192,7 +192,7 @@ func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *cor
 	h, w := c.victim, c.victim.w
 
 	// The extent of the loss is the log's own report. A log that discarded too much could thus get the corruption withheld,
-	// but the oracle has already checked that it keeps the entries before the corruption.
+	// so the oracle has checked that it keeps the entries before the corruption, unless it may have no use for them.
 	if !w.scenario.Beyond && !c.leavesElectableReplica(&finding.found.State) {
 		w.excuse(exempt.DamageBeyondQuorum)
 		return corruptionWithheld

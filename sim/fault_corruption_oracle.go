@@ -10,46 +10,36 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// This file asks what a write-ahead log (a log, for short) makes of corrupt files, before they are injected. It checks
-// PropertyStorage: a log that opens on them has everything that was durable, or reports the rest as missing. One that lost
-// entries silently would let its replica vote for a candidate that lacks them. The only excuse is a corruption that no log
-// could survive or notice. Its effect is called DamageIntolerable, and is no violation.
+// Before the simulator injects corrupt files, it tries them out: it opens a write-ahead log (a log, for short) on a copy. That
+// checks PropertyStorage, and tells fault_corruption.go what the corruption would cost, which decides whether it is injected.
 //
-// The oracle changes neither the disk's files nor its shadow. The shadow is a replica.Memory that has received the same writes
-// as the log, and so says what the log must contain. This file only gathers two states, each from a copy:
+// This file has no rules. It gathers two states, without changing the replica's storage, and has simdisk.Disk.JudgeDamage compare
+// them:
 //
-//	before    what the shadow contains, which is what a restart would find without the corruption
+//	before    what a restart would find without the corruption
 //	found     what the log recovers from the corrupt files
 //
-// The rules for comparing them are in simdisk.Disk.JudgeDamage. In summary, a log may:
+// The first comes from the shadow, which is an in-memory storage that has received the same writes as the log. JudgeDamage
+// returns an error if the log could have done better. Above all, a log must not lose durable entries silently, because its
+// replica could then vote for a candidate that lacks them. If the log is not at fault, the result is the corruption's effect:
 //
-//	effect                the log
-//	DamageHarmless        has the same state as before
-//	DamageLosesUnsynced   lacks only writes that were never synced
-//	DamageLosesEntries    reports all that it has lost, and keeps the entries before the corruption. It may drop those too if
-//	                      its snapshot is lost or replaces them, or if it has ever removed a segment
-//	DamageIntolerable     refuses to open with ErrCorrupt, if a file that peers cannot replace, such as the vote's, is corrupt
-//	DamageIntolerable     starts anew after a power loss, if it had no entries: that looks like an interrupted first start
-//	DamageIntolerable     loses durable data silently after a power loss, if that looks like a last write that was cut short
+//	DamageHarmless        The two states are the same.
+//	DamageLosesUnsynced   The log lacks only writes that were never synced.
+//	DamageLosesEntries    The log lacks durable entries, and reports them as missing.
+//	DamageIntolerable     No log could survive or notice this corruption, so the log is excused.
 //
-// The last three are never allowed for FaultDiskSector, which corrupts only one sector. Anything else is a violation.
-//
-// For example, let the log end at entry 6, and let the corruption strike entry 4. The writes of entries 5 and 6 have recorded
-// that it was synced, so it cannot pass for a write that was cut short:
+// For example, let the entries 1 to 6 be durable, and let the corruption strike one sector, which holds entry 4:
 //
 //	the log opens with    and reports as missing    the oracle returns
 //	entries 1 to 6        nothing                   DamageHarmless: the log has rebuilt the sector from parity
 //	entries 1 to 3        up to entry 6             DamageLosesEntries
 //	entries 1 to 3        nothing                   an error: the loss is silent
-//	entries 1 to 2        up to entry 6             an error: entry 3 was intact
-//
-// Whether the corruption is then injected is not decided here, but in fault_corruption.go.
 
 // A corruptionOracle judges what the log of one stopped replica makes of corrupt files.
 type corruptionOracle struct {
 	storage *shadowedStorage
-	// shadowAtStop is a copy of the whole shadow from when the process ended, which tells the synced writes from the others.
-	// The log may lose the others silently, even if they have survived a power loss. After a clean shutdown there are none.
+	// shadowAtStop is a copy of the shadow from just before the power loss, if there was one. The shadow itself has been through
+	// that, and no longer tells which of its writes had been synced. The log may lose the others silently.
 	shadowAtStop *replica.Memory
 	exemptions   *exempt.Counts
 }
@@ -82,7 +72,7 @@ func (o *corruptionOracle) judge(files *vfs.Mem, kind FaultKind) (*corruptionFin
 		OneSector:  kind == FaultDiskSector, // if so, the log must open, and lose nothing durable silently
 		Closed:     o.storage.closed,        // a clean shutdown cuts no write short, so it excuses no silent loss
 		Before:     &before.State,
-		Unsynced:   o.shadowAtStop,
+		Unsynced:   o.shadowAtStop, // only to tell which writes were not synced
 		Exemptions: o.exemptions,
 	}
 	effect, err := o.storage.log.JudgeDamage(&damage, &found, openErr)

@@ -61,7 +61,7 @@ func (cm *clusterMonitor) transmitted(from int, m *core.Message, encoded []byte,
 	if from == cm.framesFrom {
 		cm.frames.Put(encoded)
 	}
-	if cm.traffic.on {
+	if cm.traffic.counting {
 		cm.traffic.sent(from, int(m.To)-1, m, arrivals)
 	}
 }

@@ -78,7 +78,7 @@ func (mon *replicaMonitor) beforeStart() {
 func (mon *replicaMonitor) afterStart() {
 	mon.announced = mon.replica.Core().SoftState().Configuration
 	mon.promotions.notePlans(&mon.members)
-	mon.cluster.traffic.on = false
+	mon.cluster.traffic.counting = false
 	mon.strict = mon.checksEachStep()
 	mon.elections.quietSince = mon.clock.Delivered
 	mon.w.checker.OnRestart(mon.index)
@@ -175,7 +175,7 @@ func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 		queryBytes = 0
 	}
 	mon.noteRead(q)
-	before, waiting := mon.usage(), mon.readWaits.timed()
+	before, waiting := mon.usage(), mon.readWaits.notYetQuerying()
 	mon.refusal = refusal{tag: tag}
 	mon.read(tag, q)
 	if byLease {

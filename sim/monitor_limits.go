@@ -33,7 +33,7 @@ func (mon *replicaMonitor) usage() usage {
 	c := mon.replica.Core()
 	var s core.Status
 	c.ReadStatus(&s)
-	return usage{c.Settings().Limits, c.UnappliedBytes(), max(mon.readWaits.timed(), s.ReadsWaiting),
+	return usage{c.Settings().Limits, c.UnappliedBytes(), max(mon.readWaits.notYetQuerying(), s.ReadsWaiting),
 		s.Last.Index}
 }
 

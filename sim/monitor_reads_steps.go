@@ -20,10 +20,10 @@ import "github.com/seaworthy-raft/seaworthy/core"
 type readStepCheck struct {
 	host *host
 
-	// lastSent is the ReadIndex request that was sent last. latestInTerm is its term if that request is certain to be the
+	// lastSent is the ReadIndex request that was sent last. termOfLatest is its term if that request is certain to be the
 	// replica's latest, and otherwise zero.
 	lastSent     core.ReadID
-	latestInTerm core.Term
+	termOfLatest core.Term
 	// releasing is set while the replica sends the messages that have waited for a write. A request among those may be
 	// obsolete, because later ones may have overtaken it or been dropped.
 	releasing bool
@@ -39,9 +39,9 @@ func (sc *readStepCheck) endRelease()   { sc.releasing = false }
 func (sc *readStepCheck) noteRequest(m *core.Message) {
 	sc.lastSent = m.ReadIndex.ID
 	if sc.releasing {
-		sc.latestInTerm = 0
+		sc.termOfLatest = 0
 	} else {
-		sc.latestInTerm = m.Term
+		sc.termOfLatest = m.Term
 	}
 }
 
@@ -57,7 +57,7 @@ func (sc *readStepCheck) mustSettle(m *core.Message, s *core.Status) bool {
 		return false
 	}
 
-	answersLatest := m.ReadIndexResponse.ID == sc.lastSent && sc.latestInTerm == s.Term
+	answersLatest := m.ReadIndexResponse.ID == sc.lastSent && sc.termOfLatest == s.Term
 	return answersLatest && m.Term == s.Term && s.Role == core.RoleFollower && s.ReadsWaiting > 0
 }
 

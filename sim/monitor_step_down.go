@@ -61,6 +61,7 @@ type peerResponses struct {
 func (sc *stepDownCheck) afterMessage(m *core.Message, before *core.SoftState) {
 	switch m.Kind {
 	case core.KindInstallSnapshotResponse:
+		// The rejection of a chunk from an earlier term passes this test too, which only makes the check more lenient.
 		if mayReportFailedInstall(&m.InstallSnapshotResponse) {
 			sc.snapshotFailure = tickAt(sc.host.clock.Delivered)
 		}

@@ -216,7 +216,7 @@ func (st *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *le
 
 	case p.Match >= min(turn.firstStored, st.previous.firstStored)-1:
 		// The peer can continue with entries. The previous turn's value counts too, because the read of those entries may have
-		// failed later in this turn. Both are at least 1: there was a previous turn in this term, because it left a transfer.
+		// failed later in this turn. The subtraction cannot wrap: the previous turn left a transfer, so it set its value.
 
 	case p.Lost || p.Boot != ended.boot:
 		// The leader has learned that the peer's disk was wiped or that it has restarted, so the chunks that it had are gone.

@@ -9,15 +9,12 @@ import (
 // This file checks that a leader keeps a snapshot transfer moving (PropertySnapshotProgress), in a Strict scenario.
 // monitor_streams.go checks when a transfer begins and ends.
 //
-// The leader sends a snapshot in chunks, either one at a time or a window of several. The peer accepts them only in order. Its
-// response to each says how many bytes it holds (Received), and echoes the tick at which that chunk was sent (Sent). Once it has
-// them all, it installs the snapshot, and reports the outcome in one more response, which echoes no tick.
+// The leader sends a snapshot in chunks: one at a time, or a window of several. The peer accepts them only in order, and responds
+// to each with the number of bytes that it holds (Received). Once it has them all, it installs the snapshot, and reports the
+// outcome in one more response.
 //
-// To rewind is to go back and send only the chunk at the first byte that the peer lacks. The leader does so after a timeout, and
-// when the peer has discarded bytes. If the peer lacks no byte, that chunk is empty, and only asks for the outcome.
-//
-// After the first chunk, the leader sends others only when the peer responds, to a chunk or to a heartbeat. Even an expired
-// timeout takes effect only at the next response. So the leader must act at once, while it handles that:
+// After the first chunk, the leader sends others only when the peer responds, to a chunk or to a heartbeat. So the leader must
+// act at once, while it handles that response:
 //
 //	the response shows that          the leader must                               checked by
 //	the peer is alive                count it, as it would that to a heartbeat     checkCounted
@@ -26,59 +23,57 @@ import (
 //	the peer has discarded bytes     rewind                                        checkDiscardHonored
 //	nothing new                      rewind, if its timeout has expired            checkRetransmits
 //
+// To rewind is to go back and send only the chunk at the first byte that the peer lacks. If it lacks none, that chunk is empty,
+// and only asks for the outcome. The two checks of rewinds are in monitor_streams_rewinds.go.
+//
 // checkChunkSent adds that every chunk is as large as allowed. Together these bound the time of a transfer: one round trip for
 // each chunk, plus one timeout for each dropped message. Package check has the opposite bound, on needless retransmissions.
 //
-// For example, a snapshot of 250 bytes is sent in single chunks of 100, with a heartbeat every 2 ticks. Without a window the
-// leader measures no round trip, so its timeout is just two heartbeat intervals, or 4 ticks.
+// For example, a snapshot of 250 bytes is sent in single chunks of 100:
 //
 //	tick 10   The leader sends bytes 0 to 99.
-//	tick 11   The peer reports 100 bytes. The leader must send bytes 100 to 199 at once. The network drops that chunk.
-//	tick 13   The peer answers a heartbeat. The timeout has not expired, so nothing is required yet.
-//	tick 15   The peer answers another. The leader must send the chunk again, and its next timeout may be 8 ticks.
+//	tick 11   The peer reports 100 bytes. The leader must send bytes 100 to 199 at once.
+//	tick 12   The peer reports 200 bytes. The leader must send bytes 200 to 249 at once.
+//	tick 13   The peer reports 250 bytes. Nothing is required.
+//	tick 15   The peer has installed the snapshot. The leader must end the transfer, and send an append.
 //
-// The rules judge single responses, because a bound on a whole transfer holds only without faults, and the last two rules are
-// reactions to faults. They read these fields of progress.Stream, the leader's record of the transfer:
-//
-//	Offset      the number of bytes that the peer has acknowledged
-//	Window      how many bytes may be in flight; zero allows a single chunk, as at the start and after a rewind
-//	TripTicks   the round trip as the leader has measured it, or zero
-//	Repeats     how many timeouts in a row have expired
-//	RewoundAt   the tick of the latest recorded rewind, or zero. The leader records every rewind if its limits allow a window,
-//	            and otherwise only one after a failed installation. Like Sent, it counts from the leader's election.
+// A progress.Stream is the leader's record of a transfer. Its Offset is the number of bytes that the peer has acknowledged, and
+// its Window is how many may be in flight. A Window of zero allows a single chunk.
 
 // chunkCheck checks those rules for one process. All times are ticks of its host's clock.
 type chunkCheck struct {
 	host      *host
 	transfers *snapshotTransferCheck // of the same process; only read
 
-	term      core.Term   // the leadership that lastChunk describes
-	lastChunk []sentChunk // by replica ID - 1
+	term        core.Term   // the leadership that latestChunk describes
+	latestChunk []sentChunk // by replica ID - 1
 }
 
-// sentChunk is the chunk that a leader has sent most recently to one peer. This file calls that the last chunk.
+// sentChunk is the latest chunk that a leader has sent to one peer.
 type sentChunk struct {
 	snapshot    core.EntryID
 	offset, end uint64 // it has the bytes from offset up to, but excluding, end
 
+	// sentAtOnce is set if the chunk was sent in reaction to the response that is being checked.
+	sentAtOnce bool
+
+	// The rest are for the timeout, which monitor_streams_rewinds.go checks.
+
 	// timerStart is when the chunk was sent, or when the peer has last made progress within a window, whichever is later.
 	timerStart uint64
-	// resends counts how often in a row the chunk was sent again since the peer's last progress. timeoutMax uses it instead of
-	// Stream.Repeats, so that a leader which counts too many timeouts is caught.
+	// resends counts how often in a row the chunk was sent again since the peer's last progress.
 	resends uint32
 	// offsetFell is set if the chunk lies before the different one that was sent before it.
 	offsetFell bool
-	// sentAtOnce is set if the chunk was sent in reaction to the response that is being checked.
-	sentAtOnce bool
 }
 
-// lastChunkTo returns the record of the chunk that the leader of term has sent last to a peer. It is zero if there is none.
-func (cc *chunkCheck) lastChunkTo(term core.Term, peer core.ReplicaID) *sentChunk {
+// latestChunkTo returns the record of the latest chunk that the leader of term has sent to a peer. It is zero if there is none.
+func (cc *chunkCheck) latestChunkTo(term core.Term, peer core.ReplicaID) *sentChunk {
 	if cc.term != term {
 		cc.term = term
-		cc.lastChunk = make([]sentChunk, len(cc.host.w.hosts))
+		cc.latestChunk = make([]sentChunk, len(cc.host.w.hosts))
 	}
-	return &cc.lastChunk[peer-1]
+	return &cc.latestChunk[peer-1]
 }
 
 // checkChunkSent checks that the chunk m has Limits.ChunkBytes, or else all that is left of its snapshot, and records it.
@@ -93,20 +88,20 @@ func (cc *chunkCheck) checkChunkSent(m *core.Message) {
 	}
 
 	// The empty chunk is sent only after a timeout, so it counts as a resend.
-	last := cc.lastChunkTo(m.Term, m.To)
-	sameSnapshot := last.snapshot == chunk.Snapshot.EntryID
-	if sameSnapshot && (chunk.Offset == last.offset || want == 0) {
-		last.resends++
+	latest := cc.latestChunkTo(m.Term, m.To)
+	sameSnapshot := latest.snapshot == chunk.Snapshot.EntryID
+	if sameSnapshot && (chunk.Offset == latest.offset || want == 0) {
+		latest.resends++
 	} else {
-		last.resends = 0
-		last.offsetFell = sameSnapshot && chunk.Offset < last.offset
+		latest.resends = 0
+		latest.offsetFell = sameSnapshot && chunk.Offset < latest.offset
 	}
 
-	last.snapshot = chunk.Snapshot.EntryID
-	last.offset = chunk.Offset
-	last.end = chunk.Offset + want
-	last.timerStart = h.clock.Delivered
-	last.sentAtOnce = true
+	latest.snapshot = chunk.Snapshot.EntryID
+	latest.offset = chunk.Offset
+	latest.end = chunk.Offset + want
+	latest.timerStart = h.clock.Delivered
+	latest.sentAtOnce = true
 }
 
 // beforeMessage is called before the replica, which is in the state s, receives m. If m is a response on which a leader must
@@ -128,7 +123,7 @@ func (cc *chunkCheck) beforeMessage(m *core.Message, s *core.SoftState) (sender 
 		return sender
 	}
 
-	cc.lastChunkTo(s.Term, m.From).sentAtOnce = false
+	cc.latestChunkTo(s.Term, m.From).sentAtOnce = false
 	return h.peer(m.From)
 }
 
@@ -155,7 +150,7 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 	if before.State != progress.Snapshot || after.Boot != before.Boot {
 		return // there was no transfer, or m shows that the peer has restarted, which ends it
 	}
-	stream, last := &before.Stream, cc.lastChunkTo(m.Term, m.From)
+	stream, latest := &before.Stream, cc.latestChunkTo(m.Term, m.From)
 	if cc.endsNeedForSnapshot(m, stream, &after) {
 		cc.checkEntriesResume(m, stream, &after)
 		return
@@ -163,7 +158,7 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 	if !isSending(&after, stream) {
 		return // snapshotTransferCheck judges whether the transfer has ended for a cause
 	}
-	if last.snapshot != stream.ID {
+	if latest.snapshot != stream.ID {
 		return // no chunk has left yet; a marker, which is a snapshot without data, never has one
 	}
 	if cc.transfers.mayBeUnreadable(stream.ID.Index) {
@@ -176,11 +171,11 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 	reportsBytes := m.Kind == core.KindInstallSnapshotResponse && a.Snapshot == stream.ID && a.Checksum == stream.Checksum
 	switch {
 	case reportsBytes && a.Received > stream.Offset:
-		cc.checkAdvances(m, stream, last)
+		cc.checkAdvances(m, stream, latest)
 	case reportsBytes && showsDiscardedBytes(a, stream):
-		cc.checkDiscardHonored(m, stream, last)
+		cc.checkDiscardHonored(m, stream, latest)
 	default:
-		cc.checkRetransmits(m, stream, last)
+		cc.checkRetransmits(m, stream, latest)
 	}
 }
 
@@ -222,7 +217,7 @@ func (cc *chunkCheck) checkEntriesResume(m *core.Message, stream *progress.Strea
 }
 
 // checkAdvances checks that the link does not fall idle after the peer has acknowledged more bytes.
-func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, last *sentChunk) {
+func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, latest *sentChunk) {
 	received := m.InstallSnapshotResponse.Received
 	if received == stream.Size {
 		return // nothing is left to send, and the peer is installing the snapshot
@@ -231,91 +226,23 @@ func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, la
 	// The leader may use a window if the limits allow two chunks in flight, or if it opened one before they were lowered.
 	limits := cc.host.replica.Core().Settings().Limits
 	mayHaveWindow := limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes) || stream.Window > 0
-	if mayHaveWindow && last.end > received {
+	if mayHaveWindow && latest.end > received {
 		// Later bytes are in flight, sent now or earlier. Progress restarts the timeout and its backoff.
-		last.timerStart = cc.host.clock.Delivered
-		last.resends = 0
+		latest.timerStart = cc.host.clock.Delivered
+		latest.resends = 0
 		return
 	}
-	cc.checkNextChunkSent(m, stream, last)
+	cc.checkNextChunkSent(m, stream, latest)
 }
 
-// showsDiscardedBytes reports whether the response a requires the leader to believe that the peer has discarded bytes that
-// it had acknowledged, as it does when it fails to store the snapshot.
-func showsDiscardedBytes(a *core.InstallSnapshotResponse, stream *progress.Stream) bool {
-	if a.Received >= stream.Offset {
-		return false
-	}
-	if a.Received == 0 {
-		return true // a peer that holds nothing accepts only the first chunk
-	}
-
-	// Any other low count may be a late response that newer ones have overtaken. But once a timeout has expired, the leader has
-	// rewound, when it knew of no more bytes than Offset. A response to that chunk, or a later one, is newer than that knowledge.
-	return stream.Repeats > 0 && a.Sent >= stream.RewoundAt
-}
-
-// checkDiscardHonored checks that the leader continues from what the peer still holds, because that discards every later chunk.
-func (cc *chunkCheck) checkDiscardHonored(m *core.Message, stream *progress.Stream, last *sentChunk) {
-	// The leader rewinds for failed installations at most once in a tick. Otherwise a duplicated chunk would multiply for as long
-	// as the peer's disk is full. So it may ignore such a report if it has rewound in this tick already.
-	ignoresFailure := mayReportFailedInstall(&m.InstallSnapshotResponse) && !last.sentAtOnce
-	if ignoresFailure && cc.mayHaveRewoundInThisTick(stream, last) {
-		return
-	}
-	cc.checkNextChunkSent(m, stream, last)
-}
-
-// mayHaveRewoundInThisTick is true if the leader has recorded a rewind in this tick, and sometimes if it has not. RewoundAt is
-// not on the host's clock, so it shows only that there was a rewind. One in this tick has also restarted the timer.
-func (cc *chunkCheck) mayHaveRewoundInThisTick(stream *progress.Stream, last *sentChunk) bool {
-	return stream.RewoundAt != 0 && last.timerStart == cc.host.clock.Delivered
-}
-
-// checkNextChunkSent checks that the leader has reacted to m with the chunk that begins where the peer's bytes end. It
-// is enough to test the last chunk, because the leader sends exactly one if it has no window or has rewound. With a window,
-// checkAdvances calls this only if no byte is in flight, which is a violation.
-func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *progress.Stream, last *sentChunk) {
+// checkNextChunkSent checks that the leader has reacted to m with the chunk that begins where the peer's bytes end. It is enough
+// to test the latest chunk, because the leader sends exactly one if it has no window or has rewound. With a window, checkAdvances
+// calls this only if no byte is in flight, which is a violation.
+func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *progress.Stream, latest *sentChunk) {
 	received := m.InstallSnapshotResponse.Received
-	if !last.sentAtOnce || last.offset != received {
+	if !latest.sentAtOnce || latest.offset != received {
 		cc.host.fail(PropertySnapshotProgress,
 			"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",
 			stream.Offset, stream.ID, m.From, received)
 	}
-}
-
-// checkRetransmits checks that the leader has reacted to m with a chunk, if the last one has timed out.
-func (cc *chunkCheck) checkRetransmits(m *core.Message, stream *progress.Stream, last *sentChunk) {
-	waited, timeout := cc.host.clock.Delivered-last.timerStart, cc.timeoutMax(stream, last)
-	if waited >= timeout && !last.sentAtOnce {
-		cc.host.fail(PropertySnapshotProgress,
-			"replica %d responds, but has not acknowledged the chunk at %d of the snapshot up to %v for %d ticks; "+
-				"it was to be sent again after %d", m.From, last.offset, stream.ID, waited, timeout)
-	}
-}
-
-// chunkDoublings is how many times the timeout for a chunk may double.
-const chunkDoublings = 5
-
-// timeoutMax returns the longest time, in ticks, for which the leader may wait for the response to its last chunk. That is the
-// promise in docs/reference/promises.md: two round trips, plus a backoff. The backoff begins at 2 heartbeat intervals, and
-// doubles with each timeout up to 64 intervals, so that a peer with a slow disk does not get the same bytes again and again.
-func (cc *chunkCheck) timeoutMax(stream *progress.Stream, last *sentChunk) uint64 {
-	// Each timeout doubles the backoff, and sends the chunk at the first byte that the peer lacks. resends counts it if that chunk
-	// begins where the one before it did. So it can miss the first timeout, if that moves the offset. In the first example, the
-	// chunks at 300, 400 and 500 are in flight. In the second, the chunk size has changed, and the last one is from 300 to 599.
-	//
-	//	the peer holds   the offset goes    the sign of that timeout
-	//	300 bytes        from 500 to 300    offsetFell; RewoundAt too, unless the limits no longer allow a window
-	//	400 bytes        from 300 to 400    RewoundAt
-	//
-	// Either sign adds one doubling. It may also stem from an earlier rewind, which only makes the bound more lenient.
-	doublings := last.resends
-	if last.offsetFell || stream.RewoundAt != 0 {
-		doublings++
-	}
-
-	heartbeatTicks := uint64(cc.host.w.scenario.HeartbeatTicks) // the longest interval of the run
-	backoff := (2 * heartbeatTicks) << min(doublings, chunkDoublings)
-	return backoff + 2*uint64(stream.TripTicks)
 }

@@ -13,13 +13,13 @@ import (
 
 // traffic counts the messages between replicas, and measures their latency.
 type traffic struct {
-	w     *world
-	on    bool // cleared when a replica starts, because it then needs more messages
-	hosts int
-	term  core.Term     // the term of the leader, which must not change
-	links []linkTraffic // by sender, then receiver
-	// wayNanos is the longest time that a message was in flight.
-	wayNanos uint64
+	w        *world
+	counting bool // cleared when a replica starts, because it then needs more messages
+	hosts    int
+	term     core.Term     // the term of the leader, which must not change
+	links    []linkTraffic // by sender, then receiver
+	// flightNanosMax is the longest time that a message was in flight.
+	flightNanosMax uint64
 }
 
 type linkTraffic struct {
@@ -33,7 +33,7 @@ type linkTraffic struct {
 // begin resets the counts and starts counting.
 func (s *traffic) begin(w *world, leader *host) {
 	w.workNanos = 0
-	*s = traffic{w: w, on: true, term: leader.role.term, hosts: len(w.hosts),
+	*s = traffic{w: w, counting: true, term: leader.role.term, hosts: len(w.hosts),
 		links: make([]linkTraffic, len(w.hosts)*len(w.hosts))}
 }
 
@@ -42,7 +42,7 @@ func (s *traffic) link(from, to int) *linkTraffic { return &s.links[from*s.hosts
 // sent counts a message.
 func (s *traffic) sent(from, to int, m *core.Message, arrives []netsim.Delivery) {
 	for i := range arrives {
-		s.wayNanos = max(s.wayNanos, arrives[i].At-s.w.now)
+		s.flightNanosMax = max(s.flightNanosMax, arrives[i].At-s.w.now)
 	}
 	l := s.link(from, to)
 	switch m.Kind {
@@ -72,7 +72,7 @@ func (s *traffic) sent(from, to int, m *core.Message, arrives []netsim.Delivery)
 // machine. A read takes one round trip, a second if a heartbeat round is already in flight, and one more at a follower.
 // A disk or state machine may first have to finish its current work.
 func (s *traffic) checkTimely(h *host, q *request) {
-	if !s.on || s.w.over() || h.role.term != s.term {
+	if !s.counting || s.w.over() || h.role.term != s.term {
 		return
 	}
 	ways, works, what := uint64(2), uint64(5), "a write"
@@ -85,9 +85,9 @@ func (s *traffic) checkTimely(h *host, q *request) {
 	if !q.read && s.w.scenario.Limits.InflightMessages == 1 {
 		ways += 2 // the leader's own entry for an expiring key may be in flight
 	}
-	if took := s.w.now - q.since; took > ways*s.wayNanos+works*s.w.workNanos+s.w.scenario.BatchNanos {
+	if took := s.w.now - q.since; took > ways*s.flightNanosMax+works*s.w.workNanos+s.w.scenario.BatchNanos {
 		s.w.failAt(Liveness, h.index, PropertyPromises, fmt.Sprintf(
 			"without faults, %s took %d ns, although no message took more than %d ns, and no disk or state machine more than %d ns",
-			what, took, s.wayNanos, s.w.workNanos))
+			what, took, s.flightNanosMax, s.w.workNanos))
 	}
 }
