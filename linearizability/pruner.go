@@ -18,10 +18,11 @@ import (
 // The store's revision begins at 0. A command that changes any keys makes the next revision, and returns it in its reply. Each
 // key that it leaves written has that revision as its version, so a key never regains a version that it has lost.
 //
-// An observation is a key and the version that a reply proves it to have had, as with a read or a successful comparison. A
-// reply reports the revision that its own command made. It shows a revision if it reports it, or observes it as a version. A
-// hole is a revision, up to the greatest that is shown, which no reply reports. An operation of unknown outcome must have
-// made it.
+//	observation   a key and the version that a reply proves it to have had, as with a read or a successful comparison
+//	to report v   a reply reports revision v if its own command has made v
+//	to show v     a reply shows revision v if it reports v, or has an observation with version v
+//	hole          a revision, up to the greatest that is shown, which no reply reports; an unanswered operation has made it
+//	event         a call or a return; the history numbers them from 1, without gaps, in the order of real time
 //
 // No two operations report the same revision. Retries within a session are one operation, and a retry without a session takes
 // effect anew.
@@ -61,21 +62,13 @@ import (
 //
 // # Keys that expire
 //
-// An operation's log time is the one in its Point, even if its outcome is unknown. A key is invisible to each operation whose
-// log time has reached the key's deadline. Expiry makes no revision, and the key stays stored with its value and version, so
-// the facts above still hold.
+// Each operation has a log time, which the history gives even if its outcome is unknown. A key is invisible to an operation whose
+// log time has reached the key's deadline. Expiry makes no revision, and changes no stored key, so the facts above still hold.
 //
-// Only rule 4 needs more. It assumes that a command which names a key would have changed it, but a range deletion, and a
-// deletion or expire in a transaction, pass over an expired key. Let y above have the deadline 10:
-//
-//	G  a transaction: delete y, put z    unanswered   log time 20   y has expired, so G could make revision 2 and spare y
-//	F  get y → d, version 1              after 2      log time 5    y has not expired
-//
-// Rule 4 rejects G for revision 2, although the model accepts that order. But log time decreases from G to F, which it never
-// does in the real store. Unless it decreases, a key that a later operation sees has not expired for an earlier one.
-//
-// So if only an order with decreasing log time explains a history, the verdict can be Illegal with the pruner and Ok without
-// it. For every other history, the pruner changes only the cost of the search.
+// Rule 4 assumes that a command which deletes a key changes it, which is false if the key has expired for that command. But a
+// key that outlived v is observed later, so it had not expired earlier, provided that log time does not decrease. It never does
+// in the real store. The model alone does not demand that, so a history that only decreasing log time explains can be Illegal
+// with the pruner and Ok without it. For every other history, the pruner changes only the cost of the search.
 
 // pruner holds what the known replies of a history say about the order of its operations. It does not change during the search.
 // It assumes that the history has all operations of the store, and that the model counts every revision. The model of a group of
@@ -100,10 +93,10 @@ type revisionFacts struct {
 func (m KV) newPruner(ops []Operation) *pruner {
 	p := &pruner{ops: ops, reserved: make([]bool, len(ops))}
 
-	shownBy := p.greatestShownByEvent()
-	p.makeRevisions(shownBy)
+	shownUpToEvent := p.greatestShownByEvent()
+	p.makeRevisions(shownUpToEvent)
 	p.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
-		p.collect(id, c, r, shownBy[ops[id].Call.Event])
+		p.collect(id, c, r, shownUpToEvent[ops[id].Call.Event])
 	})
 
 	holes := p.holes()
@@ -128,15 +121,15 @@ func (p *pruner) eachKnown(use func(id OpID, c *kv.Command, r *kv.Reply)) {
 // a corrupt reply cannot determine the size of its tables. The model rejects that reply anyway.
 func (p *pruner) possible(v uint64) bool { return v <= uint64(len(p.ops)) }
 
-// greatestShownByEvent returns, for each event, the greatest revision that a reply has shown up to and including it. The
-// events are the calls and returns of the history, numbered from 1. Each operation has at most one of each.
+// greatestShownByEvent returns, for each event, the greatest revision that a reply has shown up to and including it. Each
+// operation has at most two events.
 func (p *pruner) greatestShownByEvent() []uint64 {
-	shownBy := make([]uint64, 2*len(p.ops)+1)
+	shownUpToEvent := make([]uint64, 2*len(p.ops)+1)
 	p.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
 		event := p.ops[id].Return.Event
 		show := func(v uint64) {
 			if p.possible(v) {
-				shownBy[event] = max(shownBy[event], v)
+				shownUpToEvent[event] = max(shownUpToEvent[event], v)
 			}
 		}
 		eachObservation(id, c, r, func(o observation) { show(o.version) })
@@ -145,24 +138,25 @@ func (p *pruner) greatestShownByEvent() []uint64 {
 		}
 	})
 
-	for event := 1; event < len(shownBy); event++ {
-		shownBy[event] = max(shownBy[event], shownBy[event-1])
+	for event := 1; event < len(shownUpToEvent); event++ {
+		shownUpToEvent[event] = max(shownUpToEvent[event], shownUpToEvent[event-1])
 	}
-	return shownBy
+	return shownUpToEvent
 }
 
 // makeRevisions makes the table of revisions, and notes when each was first shown (rule 2).
-func (p *pruner) makeRevisions(shownBy []uint64) {
-	p.last = shownBy[len(shownBy)-1]
+func (p *pruner) makeRevisions(shownUpToEvent []uint64) {
+	p.last = shownUpToEvent[len(shownUpToEvent)-1]
 	p.revisions = make([]revisionFacts, p.last+1)
-	for event := 1; event < len(shownBy); event++ {
-		for v := shownBy[event-1] + 1; v <= shownBy[event]; v++ {
+	for event := 1; event < len(shownUpToEvent); event++ {
+		for v := shownUpToEvent[event-1] + 1; v <= shownUpToEvent[event]; v++ {
 			p.revisions[v].shownAt = uint64(event)
 		}
 	}
 }
 
 // collect notes what one known reply says. shownBeforeCall is the greatest revision that was shown when its operation was called.
+// eachObservation and madeRevision, in pruner_commands.go, extract the reply's observations and the revision that it reports.
 func (p *pruner) collect(id OpID, c *kv.Command, r *kv.Reply, shownBeforeCall uint64) {
 	// The operation found the store at revision ranAt or later. Too high a bound would make rule 4 reject a correct order.
 	ranAt := shownBeforeCall
@@ -270,81 +264,4 @@ func (p *pruner) leavesOut(op *Operation) bool {
 		return false
 	}
 	return c.ReadOnly() || c.Op == kv.OpRegister || c.Op == kv.OpCloseSession
-}
-
-// allows reports whether the search may take a step that the model has accepted: operation id, which follows those for which
-// done is true, and leads to the state after.
-//
-// after.changes lists the writes of the step that produced that state. Each has the key's slot, which is its position in the
-// tables of after.store, and the key's version before the write.
-//
-// If a step changes nothing, the model may return the previous state, so after.changes then belongs to the previous step. The
-// search tries such a step only for a known operation, to which rules 1 to 5 do not apply. Rules 6 and 7 pass as they did for
-// the previous step, because the state is the same, and the observers are still done.
-func (p *pruner) allows(id OpID, done func(OpID) bool, after *kvState) bool {
-	if len(after.changes) == 0 {
-		// No key has changed, so the step has made no revision.
-		return true
-	}
-	if p.overtakesObserver(id, done, after) {
-		return false // rule 7
-	}
-
-	unknown := p.ops[id].Outcome == OutcomeUnknown
-	if after.revision > p.last {
-		// No reply shows this revision, so only rule 5 says anything about it.
-		return !(unknown && p.reserved[id])
-	}
-
-	made := &p.revisions[after.revision]
-	if unknown && !slices.Contains(made.candidates, id) {
-		return false // rules 1 to 5
-	}
-	return made.agreesWith(after) // rule 6
-}
-
-// overtakesObserver reports whether the step of id takes a version from a key before another operation that observed that
-// version is done. That operation could then be placed nowhere (rule 7).
-func (p *pruner) overtakesObserver(id OpID, done func(OpID) bool, after *kvState) bool {
-	for i := range after.changes {
-		change := &after.changes[i]
-		version := change.before.version
-		if version == 0 || version > p.last {
-			// The key did not exist, or no reply shows that version.
-			continue
-		}
-		if version == after.revision {
-			// This step is a transaction that writes the key twice, and has itself given it this version. The change for the
-			// first write checks the version that the key has really lost.
-			continue
-		}
-
-		key := after.store.keys[change.slot]
-		for j := range p.revisions[version].observed {
-			o := &p.revisions[version].observed[j]
-			if o.key == key && o.by != id && !done(o.by) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// agreesWith reports whether state, which is at this revision, has all that was observed with this version (rule 6). It reads
-// the stored keys whatever their deadlines, because each observer has its own log time.
-func (r *revisionFacts) agreesWith(state *kvState) bool {
-	// All states share one store. goTo makes its cells, which hold the version and value for each slot, those of this state.
-	store := state.store
-	store.goTo(state)
-	for i := range r.observed {
-		o := &r.observed[i]
-		slot, exists := store.slots[o.key]
-		if !exists || store.cells[slot].version != state.revision {
-			return false
-		}
-		if o.hasValue && string(store.cells[slot].value) != o.value {
-			return false
-		}
-	}
-	return true
 }

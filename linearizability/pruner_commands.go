@@ -22,7 +22,10 @@ import (
 // For example, "get x" returns "ab" with version 3. An unanswered "append b to x" may have written that, because x may have held
 // "a". Neither "put x=b" nor "increment x" can have, so neither has made revision 3.
 //
-// The functions rely on what package kv puts into the field Version of a reply:
+// The functions cover the commands that package kv has. A new one needs its own cases, because the defaults are not the safe
+// answers.
+//
+// They also rely on what package kv puts into the field Version of a reply:
 //
 //	status     command                   Version
 //	OK         read-only                 for a get, the key's version; never a revision that the command has made

@@ -169,7 +169,7 @@ func sequentialHistory(ops ...sequentialOp) *History {
 	return h
 }
 
-// The first example in pruner.go.
+// The example in pruner.go.
 func TestPrunerFindsCandidates(t *testing.T) {
 	x, y := []byte("x"), []byte("y")
 	h := sequentialHistory(

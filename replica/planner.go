@@ -21,8 +21,9 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // # Reasons for a snapshot
 //
 // The planner holds the highest index that is requested with data (wanted.data), the highest that any snapshot would meet
-// (wanted.any), and whether the latest snapshot has turned out to be unreadable. A failed save starts one of two delays:
-// dataRetry if the snapshot had data, and compactRetry if it was a marker.
+// (wanted.any), and whether the latest snapshot has turned out to be unreadable. Besides the requests from outside, it makes
+// its own through requestCompaction: when the log has grown by everyBytes, when a save fails, and when compactRetry ends. If the
+// replica uses markers, a failed save starts the delay dataRetry if the snapshot had data, and compactRetry if it was a marker.
 //
 //	reason, by priority   takes                 only if that index is    delayed by                 ends when
 //	wanted.data           data, at handed       ≥ wanted.data, > latest  dataRetry                  met, or any save fails
@@ -106,8 +107,9 @@ func (o *openRequests) dropMet(latest core.Index, isMarker bool) {
 
 func (o *openRequests) cancelData() { o.data = 0 }
 
-// planner decides when a replica takes a snapshot, and whether that has data. It has no other effect, and nothing else keeps
-// any part of that state. The replica calls its methods in this order:
+// planner decides when a replica takes a snapshot, and whether that has data. It has no other effect. The replica sets markers,
+// everyBytes and the initial bytes at its start, and resets bytes when it restores a snapshot. Otherwise it calls the methods,
+// in this order:
 //
 //	request ─▶ next ─▶ began ─┬─▶ saved ─▶ published ─▶ noteLatest
 //	             ▲            │
@@ -254,8 +256,8 @@ func (p *planner) tick(n uint32, handed core.Index) {
 	p.dataRetry.tick(n)
 	retryDue := p.compactRetry.tick(n)
 
-	// The compaction that was requested at the failure normally still stands. If a leader's snapshot has met it meanwhile,
-	// the retry covers the entries since then.
+	// The request from the failure normally still stands. If a leader's snapshot has met it meanwhile, this one covers the
+	// entries since then, so that a save is tried again, and its success clears the error.
 	if retryDue && p.canCompact(handed) {
 		p.requestCompaction()
 	}

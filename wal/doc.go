@@ -41,7 +41,8 @@
 //	format.go             the formats of frames and of the meta
 //	record.go             the records in a frame, and the image of the log that they produce
 //	trail.go              the positions of entries, in memory
-//	append.go             Append and Sync
+//	append.go             Append: buffering records, and writing them as a frame
+//	sync.go               Sync
 //	meta.go               overwriting the meta safely
 //	hard_state.go         where the term, the vote and the commit index go
 //	mark.go               durable marks: recording in the meta which frames are durable
@@ -63,7 +64,9 @@
 //	recover_meta.go       choosing the meta, and finishing an interrupted write of it
 //	initialize.go         telling a new directory from one that has lost its vote, and setting it up
 //	founding.go           the initial configuration and its file
-//	read.go               reading the log; telling a torn write from corruption; what is missing
+//	outdated_meta.go      refusing vote files that are older than the segments
+//	read.go               reading the log; telling a torn write from corruption
+//	read_missing.go       which entries are missing after corruption
 //	frame_reader.go       verifying one frame
 //	repair.go             rebuilding a block from the parity
 //	headers.go            finding frames after corruption
@@ -71,9 +74,13 @@
 //	evict.go              bounding the entries that recovery holds in memory
 //	recover_journal.go    continuing the log with what only a shared journal holds (read journal.go first)
 //	recover_snapshot.go   choosing the snapshot, and the commit index that is valid with it
+//	check_discard.go      letting the host refuse to give up corrupt data
 //	recover_segments.go   making what was read durable
 //	quarantine.go         keeping corrupt files until their entries are replaced
-//	unclaimed.go          which other files recovery may remove
+//	recover_space.go      freeing space for recovery on a full disk
+//	recover_boot.go       the last steps: storing what is missing, and the boot number
+//	record_snapshot.go    making the log name the chosen snapshot
+//	unclaimed.go          removing or setting aside the files that the log does not name
 //
 // Features that a host may use:
 //

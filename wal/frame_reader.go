@@ -14,8 +14,8 @@ import (
 // The header has a checksum of its own, and one of the content. It also names the directory, the segment and the offset at
 // which it was written, so that the remains of a recycled file never pass for a frame.
 //
-// frameAt accepts a frame if headerAt and contentAt both do. In their results, nil content means that there is no usable frame;
-// a frame without records has content that is empty but not nil.
+// frameAt accepts a frame if headerAt and contentAt both do, and the file has all of its blocks. Nil content means that there is
+// no usable frame; a frame without records has content that is empty but not nil.
 //
 // A frameReader does no I/O, and only rebuildFrame changes data. repair.go has the arithmetic for that, and headers.go finds the
 // headers beyond a corrupt frame.

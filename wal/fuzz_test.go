@@ -56,7 +56,7 @@ func FuzzSegment(f *testing.F) {
 		if _, what := r.readSegment(1, data); what == "" && l.offset > int64(len(data)) {
 			t.Fatalf("the log ends at %d of %d bytes", l.offset, len(data))
 		}
-		_, _ = r.lastAcknowledged(&corruptTail{segment: 1}, data)
+		_, _ = r.lastAcknowledged(&lostSuffix{segment: 1}, data)
 	})
 }
 

@@ -25,8 +25,8 @@ import (
 //     is needed exactly while the log ends at the frame that it follows.
 //   - The meta (the record in the vote files) never depends on a tail. Terms and votes are not in the journal, and the meta's
 //     commit index covers only entries in the log's own files.
-//   - From Open until Close, the meta holds the journal's ID. A journal that has lost anything gets a new ID, so recovery notices
-//     that acknowledged entries may be gone.
+//   - From the end of Open until Close, the meta holds the journal's ID. A journal that has lost anything gets a new ID, so
+//     recovery notices that acknowledged entries may be gone.
 //
 // This file stores tails, and recover_journal.go reads them back.
 

@@ -15,7 +15,7 @@ const (
 	// leanBytes is the share below which a log is lean: it does not preallocate the next segment in the background, and keeps
 	// no compression buffers or open files from one snapshot to the next.
 	leanBytes = 8 << 20
-	// buffersPerShare limits each buffer that a lean log keeps between syncs to that fraction of its share.
+	// buffersPerShare limits each buffer that a lean log keeps after a sync of its own files to that fraction of its share.
 	buffersPerShare = 8
 )
 
@@ -32,7 +32,7 @@ func (l *Log) usualSegmentBytes() int64 {
 // isLean reports whether the log's share is below leanBytes. Any goroutine may call it.
 func (l *Log) isLean() bool { return l.journal != nil && l.journal.ShareBytes() < leanBytes }
 
-// shed frees the large buffers of a lean log. No records may be buffered.
+// shed frees the large buffers of a lean log, and its codec unless it is receiving a snapshot. No records may be buffered.
 func (l *Log) shed() {
 	if !l.isLean() {
 		return

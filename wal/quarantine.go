@@ -21,7 +21,8 @@ import (
 //	(the caller) cut segment 2 before the frame   finds an intact log, and Missing in the meta
 //
 // So a crash between the second and third steps costs the copy of segment 3. That is safe, because no recovery ever reads a
-// quarantined file: Missing already covers its entries, and they come from a leader.
+// quarantined file: Missing already covers its entries, and they come from a leader. For the same reason, a second
+// corruption of a segment may replace its quarantined copy.
 //
 // If the corrupt frame is the first of segment 2, that file is renamed instead of copied, and the caller creates a new one.
 // A corrupt snapshot is quarantined at the end of recovery, by removeOrphans.

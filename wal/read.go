@@ -7,52 +7,38 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// This file reads the log at startup. The log is a sequence of numbered frames, in the segment files that the meta names. The
-// meta is the record in the vote files; it also has the hard state, and the number of a frame that is known to be durable.
-// Recovery finds the first frame that can be neither read nor rebuilt from its parity, and answers two questions about it.
+// This file reads the log at startup, and tells a torn write from corruption.
+//
+// The log is a sequence of numbered frames in segment files. A full segment ends with a closing frame. The meta, which is the
+// record in the vote files, has the hard state, the range of segments, and the number of a frame that is known to be durable.
+// Every frame's header also records the last frame that was durable when it was written.
+//
+// The log ends before the first frame that can be neither read nor rebuilt from its parity block:
 //
 //	frame      1     2     3     4     5     6
 //	         [ok]  [ok]  [ok]  [XX]  [ok]  [ok]  zeros ...
-//	                            ▲           ▲
-//	                    l.next.number    the newest readable header
 //
-// Was the frame durable? If not, it is a torn write. Nothing in it or after it was acknowledged, so the log may simply
-// end before it. readSegment decides this. (A journal can acknowledge such a frame, and then restores it; see journal.go.)
+//	headers 5 and 6 and the meta say   frame 4 is     and recovery
+//	all: "frame 3 was durable"         a torn write   drops frames 4 to 6, which no fsync of the segment has covered
+//	any: "frame 4 or later was"        corrupt        drops them too, and reports their entries as missing (read_missing.go)
 //
-// If it was durable, what may this replica have acknowledged? The log still ends before the frame, but
-// core.HardState.Missing must then name the last such entry. lastAcknowledged decides this.
+// The invariant is that any evidence of a durable frame is believed. To overlook it would let the replica vote for a candidate
+// that lacks a committed entry. The mere possibility is no evidence, because it exists after every power loss.
 //
-// Every header records the last frame that was durable when it was written, and the last entry of the log after its own frame.
-// If header 6 says "frame 5 was durable, and the log ends at entry 90", then frame 4 is corrupt, and Missing is entry 90. If
-// headers 5 and 6 and the meta all say "frame 3 was durable", then frame 4 is a torn write.
+// Nothing in this file writes to the disk. Later steps of recovery act on its results:
 //
-// The two possible errors are not equally bad:
-//
-//   - If recovery reports too little, the replica may vote for a candidate that lacks a committed entry. That loses data.
-//   - If it reports too much, the replica withholds its vote until a leader has repaired it. That costs availability.
-//
-// So any evidence that a frame was durable is believed, and an uncertain last entry is reported as unknownEntry.
-// The mere possibility that a frame was durable is not enough, because it exists after every power loss.
-//
-// Nothing in this file writes to the disk. prepareToAppend acts on the results, which are in the recovery and in the Log:
-//
-//	l.image       the log up to the last frame that was accepted, and perhaps part of one that acceptFrame has refused
-//	l.next        that frame's header, but with the number and the predecessor that the next frame must have
-//	l.offset      where the next frame begins in the last segment that was read
-//	l.meta.hard   the commit index that is valid for l.image, and Missing
-//
-// Two helpers look beyond an unusable frame. headersFrom yields each header from an offset on that is intact or can be rebuilt,
-// even if its frame's content is lost. hidesFrame reports whether the disk has failed to read at least two blocks where a frame
-// at an offset would be. It is false in phaseClosed and phaseCut, in which the meta covers all that was acknowledged.
+//	l.image              the log in memory, after the accepted frames
+//	l.next               the last accepted header, but with the number and the predecessor that the next frame must have
+//	l.offset             where the next frame begins in the last segment that was read
+//	r.lastData           that segment's contents, with any rebuilt blocks
+//	l.meta.hard.Commit   the commit index that is valid for l.image
 
-// corruptTail is the part of the log that recovery must give up although some of it was durable. It begins at the first
+// lostSuffix is the part of the log that recovery must give up although some of it was durable. It begins at the first
 // unusable frame and includes everything after it, even frames that are intact, because a log cannot have a gap.
-type corruptTail struct {
+type lostSuffix struct {
 	segment uint64   // the segment that holds the first unusable frame
 	at      int      // the offset of that frame; if it is zero, nothing of the segment is left
 	later   []uint64 // the segments after it
@@ -67,8 +53,8 @@ type rebuiltSegment struct {
 // frames returns a reader that expects the frame after the last accepted one.
 func (r *recovery) frames() *frameReader { return newFrameReader(&r.log.meta, &r.log.next) }
 
-// readLog reads the segments that the meta names, in order, into l.image. Unless the log is intact or ends in a torn write, it
-// sets r.corrupt and reports the missing entries.
+// readLog reads the segments that the meta names, in order, into l.image. At the first corruption, it stops and calls
+// giveUpSuffix, which sets r.corrupt and reports what is missing.
 //
 // An error means that a file could not be accessed, or is too large to be a segment. Corrupt contents are not an error.
 func (r *recovery) readLog() error {
@@ -91,38 +77,9 @@ func (r *recovery) readLog() error {
 		r.lastData = data
 
 		if corruption != "" {
-			return r.giveUpTail(n, corruption)
+			return r.giveUpSuffix(n, corruption)
 		}
 	}
-	return nil
-}
-
-// giveUpTail ends the log at l.offset of segment n, and reports what may have been acknowledged beyond that point.
-func (r *recovery) giveUpTail(n uint64, corruption string) error {
-	l := r.log
-	r.corrupt = &corruptTail{segment: n, at: int(l.offset), later: r.segmentsAfter(n)}
-	missing, err := r.lastAcknowledged(r.corrupt, r.lastData)
-	if err != nil {
-		return err
-	}
-
-	// RepairTail tells the operator that not even the end of the log is known.
-	kind := replica.RepairMissing
-	if missing.Term == core.TermUnknown {
-		kind = replica.RepairTail
-	}
-	r.reportMissing(missing, replica.Repair{Kind: kind, File: segmentName(n), Offset: l.offset, What: corruption})
-
-	// The commit index in the meta may be newer than the last frame that was read, and then it may describe other
-	// entries than those in l.image. For example (entries are index@term):
-	//
-	//	frame 3   appends 8@2 and 9@2                commit 7   read
-	//	frame 4   truncates from 8, appends 8@3      commit 7   corrupt
-	//	meta      the vote in term 4                 commit 8
-	//
-	// The log that was read has 8@2, which was never committed. With a commit index of 8, the replica would apply it.
-	// The commit index in the last frame that was read is safe, because it covers only entries that were durable by then.
-	l.meta.hard.Commit = min(l.meta.hard.Commit, l.next.commit)
 	return nil
 }
 
@@ -159,8 +116,8 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 			r.noteRepair(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
 		}
 
-		// If the frame is refused, r.rebuilt need not list this segment: it becomes the last one, which prepareToAppend
-		// replaces by the data that is returned here.
+		// A refused frame makes this segment the last of the log. Recovery rewrites that one from r.lastData in any case, so
+		// r.rebuilt, the list of segments to rewrite, need not have it.
 		corruption = r.acceptFrame(n, data, at, content)
 		if corruption != "" {
 			return data, corruption
@@ -177,8 +134,8 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 		// A segment gets its name only after its first frame is durable, so that frame cannot be torn.
 		return data, "the first frame of the segment cannot be read"
 	case l.image.ended:
-		// The segment has its closing frame, so no further frame is expected in it. Even if it is the last segment, the meta
-		// cannot know of a later durable frame: the first meta that records a frame of the next segment also names that segment.
+		// No frame follows the closing one in this segment. If the meta names no later segment, it records no later frame as
+		// durable either: one write of the meta adds a segment and records its first frame.
 		return data, ""
 	}
 
@@ -192,9 +149,11 @@ func (r *recovery) readSegment(n uint64, data []byte) (_ []byte, corruption stri
 // acceptFrame applies the frame at an offset of segment n, whose checksums are valid. If the frame is unusable all the same, it
 // describes why.
 //
-// What it has applied of such a frame stays in l.image. If the file has the wrong size, that is only the segment's first record,
-// which truly says where the log ended and which snapshot it named. If a record is invalid, it is the records before that one,
-// although the frame is cut off on the disk. Neither a crash nor a failing disk produces such a frame.
+// A refusal does not undo what was applied to l.image:
+//
+//   - In a file of the wrong size, that is the first record. It is intact, and only restates the log's end and its snapshot.
+//   - In a frame with an invalid record, it is the records before that one, so l.image may be ahead of the repaired files.
+//     Recovery does not defend against that: it takes a faulty writer, because the checksums are valid.
 func (r *recovery) acceptFrame(n uint64, data []byte, at int, content []byte) (corruption string) {
 	l := r.log
 	header, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
@@ -219,6 +178,8 @@ func (r *recovery) acceptFrame(n uint64, data []byte, at int, content []byte) (c
 	if at == 0 {
 		l.noteStart(n, l.image.size)
 	}
+
+	// Limit the committed entries that stay in memory to Options.LoadBytes, if that is set.
 	l.image.evict(cmp.Or(l.options.LoadBytes, ^uint64(0)), header.commit)
 
 	// The commit index is stored in the meta with each new term or vote, and in every frame. A frame with the meta's
@@ -255,8 +216,8 @@ func (r *recovery) evidenceOfDurableFrame(n uint64, data []byte, at int) string 
 		return fmt.Sprintf("the log ends at %d, but %d was durable", l.image.last().Index, l.meta.hard.Commit)
 	}
 
-	// The mere existence of a later frame is no evidence: one fsync may cover several frames, and a power loss may keep any of
-	// them. Its header must say that this frame was durable.
+	// headersFrom yields each later header that is intact or can be rebuilt. Its existence is no evidence: one fsync may cover
+	// several frames, and a power loss may keep any of them. It must say that this frame was durable.
 	for later := range r.frames().headersFrom(n, data, at+l.block) {
 		if later.durable >= number {
 			return fmt.Sprintf("frame %d cannot be read, but a later one says that %d was durable", number, later.durable)
@@ -264,7 +225,8 @@ func (r *recovery) evidenceOfDurableFrame(n uint64, data []byte, at int) string 
 		r.staleFrames = true
 	}
 
-	// Zeros or garbage look like an incomplete write. Read errors in several blocks do not: the frame may be complete.
+	// Zeros or garbage look like an incomplete write. Read errors do not: the frame may be complete. hidesFrame reports whether
+	// the log was open when it ended, and the disk has failed to read at least two blocks where this frame would be.
 	if r.hidesFrame(n, data, r.badBlocks, at) {
 		return fmt.Sprintf("the disk fails to read several blocks where frame %d may have been durable", number)
 	}
@@ -288,10 +250,9 @@ func (r *recovery) noteEndOfLog(n uint64, data []byte, at int) {
 		r.staleFrames = true
 	}
 
-	// The rest only decides whether to report a torn write to the operator. That takes a trace of a header for this segment
-	// and offset, which the old frames in a recycled file are not. There are two kinds of trace: a header with a wrong
-	// checksum, whose fields readFrame returns although it fails, and a header that can be rebuilt. Without either, torn is
-	// zero.
+	// The rest only decides whether to report a torn write to the operator, which takes a trace of a header for this segment.
+	// One trace is a header with a wrong checksum: readFrame then fails, but still returns the fields. It returns zero for
+	// anything else, such as the old frames in a recycled file. The other trace is a header that can be rebuilt.
 	torn, _ := readFrame(data[at:], l.meta.life, n, uint64(at))
 	header, found := r.frames().nextHeader(n, data, at) // the first that headersFrom yields
 	if found && int(header.offset) == at {
@@ -300,100 +261,4 @@ func (r *recovery) noteEndOfLog(n uint64, data []byte, at int) {
 	if torn.segment == n && torn.life == l.meta.life {
 		r.noteRepair(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
 	}
-}
-
-// lastAcknowledged returns the value for core.HardState.Missing. data is the segment in which corrupt begins. The result is:
-//
-//   - the last entry that this replica may have acknowledged; or
-//   - unknownEntry, if that entry cannot be determined; or
-//   - zero, if there is no evidence of any durable frame in corrupt.
-//
-// Every header records the last entry of the log after its frame, so the newest header suffices even if all contents are
-// gone. That holds even if its frame truncates entries and was never synced: the result is then the same as if the sync had
-// finished just before the crash. The difficulty is to know whether the newest readable header is the newest that was
-// written.
-func (r *recovery) lastAcknowledged(corrupt *corruptTail, data []byte) (core.EntryID, error) {
-	l := r.log
-
-	// newest is the readable header with the highest number. Its number is zero if there is none.
-	newest := frame{}
-	// sawLastSegment is set if the last segment that the meta names exists and has its full size.
-	sawLastSegment := false
-	// mayHideNewer is set if read errors may hide a frame after newest.
-	mayHideNewer := false
-
-	// scan overwrites both flags, because only the last segment matters for them: a frame that is hidden in an earlier
-	// one is older than the first header of the next.
-	scan := func(segment uint64, data []byte, badBlocks []int, from int) {
-		end := from
-		sawLastSegment = segment == l.meta.lastSegment && hasRecordedSize(data, l.meta.life, segment)
-		for header := range r.frames().headersFrom(segment, data, from) {
-			if header.number > newest.number {
-				newest = header
-				end = int(header.offset) + frameBytes(int(header.length), l.block)
-			}
-		}
-		mayHideNewer = r.hidesFrame(segment, data, badBlocks, end)
-	}
-
-	scan(corrupt.segment, data, r.badBlocks, corrupt.at)
-	for _, segment := range corrupt.later {
-		data, badBlocks, err := readBlocks(l.dir, segmentName(segment), l.block)
-		if inaccessible(err) {
-			return core.EntryID{}, err
-		}
-		scan(segment, data, badBlocks, 0)
-	}
-
-	// l.next.number is zero if no frame was accepted.
-	firstUnusable := max(l.next.number, 1)
-
-	// The first case that applies decides. The second and third know the answer without a header, so they precede the fourth,
-	// which gives up for lack of one.
-	switch {
-	case mayHideNewer:
-		// The disk cannot read the place where the next frame would be.
-		return unknownEntry, nil
-
-	case l.meta.durable < firstUnusable && newest.number == 0 && !r.endsBeforeCommit():
-		// No read error, header or commit index shows a durable frame in corrupt, and neither does the meta. No later segment
-		// does either, because a running log records a segment's first frame as durable in the meta that names the segment.
-		//
-		// For the same reason, only an interrupted recovery leaves this state: it has given up a whole segment, and has
-		// stopped before it created the replacement. It has stored what is missing, and reportMissing keeps that.
-		return core.EntryID{}, nil
-
-	case l.meta.phase == phaseClosed && l.meta.durable >= newest.number:
-		// The log was closed cleanly and no frame was written since, so the meta has its exact end. In the other phases,
-		// acknowledged frames may follow the last one that the meta knows.
-		return l.meta.lastEntry, nil
-
-	case l.meta.durable > newest.number || newest.number == 0 || !sawLastSegment:
-		// The newest frame is out of sight: the meta knows of a later one than any header, or there is no header, or
-		// the end of the last segment is gone.
-		return unknownEntry, nil
-	}
-
-	// Nothing suggests a frame after newest. One may still have been acknowledged, if its header is destroyed and a power
-	// loss has also discarded the meta's record of it. That cannot be distinguished from a torn write.
-	return newest.last, nil
-}
-
-// segmentsAfter returns the segments after n that both exist and belong to the log. They are in ascending order, because
-// the names are sorted and the numbers in them have a fixed width.
-func (r *recovery) segmentsAfter(n uint64) (list []uint64) {
-	for _, name := range r.names {
-		if k, ok := segmentNumber(name); ok && k > n && k <= r.log.meta.lastSegment {
-			list = append(list, k)
-		}
-	}
-	return list
-}
-
-// hasRecordedSize reports whether segment n has the size stored in its first record. It returns false if the first header is
-// unreadable. The record's checksum is not verified: a corrupt size differs from the file's, which only makes the caller more
-// cautious.
-func hasRecordedSize(data []byte, life Life, n uint64) bool {
-	_, ok := readFrame(data, life, n, 0)
-	return ok && len(data) >= vfs.SectorBytes && sizeIn(data[frameHeaderBytes:]) == int64(len(data))
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -15,7 +14,11 @@ import (
 
 // Recovery turns a directory that a crash or a failing disk has left into a log that can be appended to. The directory has
 // segments, which hold the entries in numbered frames; snapshot files; and the meta, a record in the two vote files with the
-// hard state, the range of segments, the last frame known to be durable, and a phase (open, closed or cut).
+// hard state, the range of segments, the last frame known to be durable, and one of three phases:
+//
+//	phaseOpen     a replica has used the log since its last recovery, and may have crashed
+//	phaseClosed   the log was closed cleanly
+//	phaseCut      a recovery has stored what is missing, and has not finished; it may or may not have cut frames off
 //
 // The invariant is that a replica never silently forgets what it has acknowledged. Open returns it, or reports it in
 // core.HardState.Missing, which restricts the replica's votes until a leader has repaired its log, or fails:
@@ -30,36 +33,31 @@ import (
 //	a file that cannot even be opened    fails, because a later attempt may succeed
 //
 // There is one exception. A durable frame passes for a torn write if several of its blocks are corrupt, no later header
-// survives to say that it was durable, and a power loss has also discarded the meta's record of that. This affects at most
-// the last MiB of the log (mark.go). Missing omits the entries of such a frame even if it is set because of an earlier one.
+// survives to say that it was durable, and a power loss has also discarded the meta's record of that. Missing may then omit
+// its entries. This affects at most the last MiB of the log (mark.go).
 //
 // # Steps
 //
 // Recovery can itself crash at any point. So it finds all that is missing before it repairs the log, and it makes Missing
-// durable before it destroys the evidence. The meta has the phase "cut" from that write until step 7, even if no frame was
-// cut off.
+// durable before it destroys the evidence. Steps 3b and 5 do that, and are skipped if it finds no loss.
 //
-// The log may share a journal with other logs. That may hold its last records, which are called its tail
-// (recover_journal.go).
+// The log may share a journal with other logs. That may hold its last records, which are called its tail.
 //
 //	step                  what it does                                 what a crash after it leaves
 //	1  readMeta           picks the newest meta, and asks the journal  no change
-//	2  read               reads the log, and picks the snapshot        no change, but for a repaired founding file
+//	2  read               reads the log, and picks the snapshot        no change to the log or the meta
 //	3  prepareToAppend    a. syncs the meta and the snapshot           the same contents, which are now durable
-//	                      b. if a frame is corrupt: writes Missing     phase cut; the corrupt frame is found again, or its
-//	                         and phase cut, and quarantines segments   segment is absent, or the log just ends before it
+//	                      b. if a frame is corrupt: writes Missing     Missing, whatever has become of the corrupt frame
+//	                         and phaseCut, and sets segments aside
 //	                      c. replaces segments by repaired copies      the old or the new file, which hold the same log
-//	4  writeTail          writes the frame that only the journal had   a log that no longer needs the journal
-//	5  recordMissing      writes Missing and phase cut, if 3b has not  phase cut; the log may still name a corrupt snapshot
+//	4  writeTail          writes the tail as a frame                   a log that no longer needs the journal
+//	5  recordMissing      writes Missing and phaseCut, if 3b has not   Missing; the log may still name a corrupt snapshot
 //	6  recordSnapshot     makes the log name the chosen snapshot       a consistent log; only Missing tells of the corruption
-//	7  recordBoot         writes the next boot number, and phase open  a recovered log, and orphaned files
-//	8  removeOrphans      removes or sets aside the other files        a recovered log
+//	7  recordBoot         writes the next boot number, and phaseOpen   a recovered log, and files that it does not name
+//	8  removeOrphans      removes or sets aside those files            a recovered log
 //
-// Between steps 4 and 5, beginBoot verifies the entries' digests in memory. A mismatch fails Open, although steps 3 and 4
-// have written. This file has the order of the steps, and steps 5 and 7. The three parts of step 3 are in
-// recover_segments.go.
-//
-// For a new directory, initialize takes the place of steps 2 to 4.
+// run takes step 1, restoreLog steps 2 to 4, and beginBoot (recover_boot.go) steps 5 to 8. For a new directory, initialize
+// takes the place of restoreLog.
 //
 // # Example
 //
@@ -106,7 +104,7 @@ type recovery struct {
 	journalTail *logtail.Tail // records that may continue the log, or nil
 
 	// The results of reading the segments. The log that they describe is in log.image.
-	corrupt   *corruptTail     // the part of the log that must be given up, or nil
+	corrupt   *lostSuffix      // the part of the log that must be given up, or nil
 	rebuilt   []rebuiltSegment // segments with a block that has been rebuilt, so far only in memory
 	lastData  []byte           // the contents of the last segment that was read
 	badBlocks []int            // the offsets of the blocks with read errors in that segment
@@ -206,6 +204,7 @@ func (r *recovery) restoreLog() error {
 		return err
 	}
 
+	// Step 3 needs disk space, so list the files that it may remove if there is none.
 	r.noteExpendable()
 	if err := r.prepareToAppend(); err != nil {
 		return err
@@ -221,7 +220,7 @@ func (r *recovery) read() (tailApplied bool, err error) {
 	l := r.log
 
 	// Refuse a meta that is older than the segments, because its vote may be outdated too.
-	if err := r.checkUnclaimed(); err != nil {
+	if err := r.checkMetaIsCurrent(); err != nil {
 		return false, err
 	}
 
@@ -239,9 +238,9 @@ func (r *recovery) read() (tailApplied bool, err error) {
 		return false, err
 	}
 
-	// Choose the snapshot. If the log is complete, that is the one that it names. But frames that this or an interrupted
-	// recovery has given up may have named a newer one. And a log with a hole, which means that the term of the entry before
-	// its first one is unknown, may not connect to the one that it names.
+	// Choose the snapshot. If the log is complete, that is the one that it names. Otherwise the lost frames may have named a
+	// newer one. There are three signs of lost frames: this recovery has given some up; an interrupted one may have; or the log
+	// has a hole, which means that no record supplies the term of the entry before its first one.
 	logIsIncomplete := r.corrupt != nil || l.meta.phase == phaseCut || l.image.hole
 	if err := r.findSnapshot(logIsIncomplete); err != nil {
 		return false, err
@@ -252,88 +251,14 @@ func (r *recovery) read() (tailApplied bool, err error) {
 		return false, err
 	}
 
-	// The first frame of the log says where its entries begin, and sets begun. If not even that frame was readable, the log
-	// becomes an empty one that begins at the chosen snapshot, without a hole. Step 3 writes that to a new segment.
+	// begun is false if not even the first frame was readable. The log then becomes an empty one that begins at the chosen
+	// snapshot, which step 3 writes to a new segment. The last argument of beginAt says that it has no hole.
 	if !l.image.begun {
 		l.image.begun = true
 		l.image.latest = r.snapshot
 		l.image.beginAt(atSnapshot(&r.snapshot.Snapshot), false)
 	}
 	return tailApplied, nil
-}
-
-// beginBoot takes steps 5 to 8, and returns the state from which the replica starts.
-func (r *recovery) beginBoot() (replica.Opened, error) {
-	l := r.log
-
-	// usableLog is the log that was read, or an empty one if that cannot be connected to the snapshot. Its method recover
-	// calls replica.Recover, which verifies the digests, and drops entries that end before the snapshot or conflict with it.
-	opened, err := r.usableLog().recover(l.meta.boot+1, l.meta.hard, &r.snapshot.Snapshot)
-	if err != nil {
-		return replica.Opened{}, err
-	}
-	l.next.boot = uint64(opened.Boot)
-
-	if err := r.recordMissing(); err != nil {
-		return replica.Opened{}, err
-	}
-	if err := r.recordSnapshot(&opened.State); err != nil {
-		return replica.Opened{}, err
-	}
-	if err := r.recordBoot(opened.Boot); err != nil {
-		return replica.Opened{}, err
-	}
-	if err := r.removeOrphans(); err != nil {
-		return replica.Opened{}, err
-	}
-
-	opened.State.Entries = slices.Clone(opened.State.Entries)
-	opened.Repairs = r.repairs
-	opened.Fetches = l.options.LoadBytes != 0
-
-	l.order = replica.NewOrder(&opened)
-	l.shared.snapshots = []stored{r.snapshot}
-	l.snapshotBytes = r.snapshot.fileBytes
-
-	// Appending needs only the positions of the entries.
-	l.image.entries = nil
-	l.image.evicted = evicted{}
-	return opened, nil
-}
-
-// recordMissing is step 5. Step 6 removes the log's reference to a corrupt snapshot, and after that no later recovery could find
-// out that entries are missing. So Missing must be durable first.
-func (r *recovery) recordMissing() error {
-	l := r.log
-	if !r.foundMissing {
-		return nil
-	}
-	if l.meta.phase == phaseCut {
-		// Step 3b has stored all findings of this recovery, or an interrupted recovery has stored its own. Missing names the
-		// last entry that was acknowledged, not the place of the corruption, and the replica has not run since. So the stored
-		// value also covers corruption that is new. A higher value in memory is only more cautious, and a crash may lose it.
-		return nil
-	}
-
-	l.meta.phase = phaseCut
-	return l.writeMeta()
-}
-
-// recordBoot is step 7. The boot number is durable before the replica can use it, so no two boots share one.
-func (r *recovery) recordBoot(boot core.Boot) error {
-	l := r.log
-	l.meta.boot = boot
-	l.meta.phase = phaseOpen
-	l.meta.journal = r.journalID
-	if err := l.writeMeta(); err != nil {
-		return err
-	}
-
-	// Any tail is now in a frame, or covered by Missing.
-	if l.journal != nil {
-		l.journal.Release(l.meta.life)
-	}
-	return nil
 }
 
 // reportMissing notes in memory that some of the acknowledged entries up to id are gone. Missing never becomes less up to date

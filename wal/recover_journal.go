@@ -112,7 +112,7 @@ func (r *recovery) readTail() (applied bool, err error) {
 		return false, &DamageError{"journal", 0, corruption, nextReplace}
 	}
 
-	// The tail is newer than the meta and every frame, and so is its commit index.
+	// The last case above has shown that no frame or hard state was written after the tail, so its commit index is the newest.
 	l.meta.hard.Commit = tail.Commit
 	return true, nil
 }

@@ -15,7 +15,7 @@ import (
 // then refuses to start, because it could vote twice.
 //
 // One other write exists. Log.Mark overwrites the first copy in vote-0, without a sync, to note the last durable frame. It
-// keeps the meta's number, term and vote, so it changes none of the cases below.
+// keeps the meta's number, term and vote, so it changes none of the cases below. Among equal numbers, that copy wins.
 //
 // The invariant is that a file is written only while the other one is durable, and it must hold across crashes too. So recovery
 // first completes the four steps for the meta that it has read. Without that:

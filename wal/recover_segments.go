@@ -21,7 +21,8 @@ import (
 // writes a copy, and renames that.
 //
 // The invariant, once prepareToAppend has returned, is that every accepted frame is durable and intact, and that no header of
-// a later frame follows the place of the next one.
+// a later frame follows the place of the next one. The header of a torn frame may stay at that place, because the next frame
+// overwrites it. The meta (the record in the vote files) and the chosen snapshot are then durable too.
 
 // prepareToAppend makes durable what recovery has read, cuts off the rest, and opens the last segment.
 func (r *recovery) prepareToAppend() error {
@@ -37,10 +38,11 @@ func (r *recovery) prepareToAppend() error {
 	l.next.hardStateSeq = l.meta.hardStateSeq
 	l.next.commit = l.meta.hard.Commit
 
-	// The accepted frames count as durable from here on, although the last ones may become so only below. If quarantine
-	// stores that claim in the meta and a power loss then discards them, the next recovery reports them as missing, which is
-	// safe. The claim may also be lower than the meta's old one, because the same write stores Missing for the frames after
-	// it.
+	// Count the accepted frames as durable, although the last ones may become so only below. quarantine stores this number in
+	// the meta before then, which is safe in both directions:
+	//
+	//   - If a power loss discards those frames, the next recovery reports them as missing instead of torn.
+	//   - If the number is below the meta's old one, the same write stores Missing for the frames after it.
 	l.synced = l.next.number - 1
 
 	// This stores what is missing before any segment changes, and makes the corrupt segment the last one.
@@ -148,6 +150,7 @@ func (r *recovery) createSegment(n uint64) error {
 // prepareSegment creates the temporary file newName, with size bytes of durable zeros. If the disk is full, withRoom removes
 // files that recovery does not need, and tries again.
 func (r *recovery) prepareSegment(size int64) (f vfs.File, name string, err error) {
+	// Free the space of obsolete files first. The arguments nil and 0 make preallocate begin a new file.
 	r.log.removeDiscarded()
 	err = r.withRoom(func() (err error) {
 		f, err = preallocate(r.log.dir, nil, 0, size)

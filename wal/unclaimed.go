@@ -2,122 +2,36 @@ package wal
 
 import (
 	"errors"
-	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// An orphan is a file that the recovered log does not name. Crashes leave orphans, but so does an operator who mixes files of
-// different times or replicas. An orphan that no crash explains is called unclaimed, and recovery does not remove it:
+// An orphan is a file that the recovered log does not name. The last step of recovery removes the orphans that a crash can have
+// left. But an operator who mixes files of different times or replicas leaves orphans too. A snapshot that looks like that is
+// called unclaimed, and is set aside under another name.
 //
-//	orphan                                                 explanation                         what recovery does
-//	a segment before the first                             a snapshot covers its entries       recycles or removes it
-//	a segment after the last, with one frame               the meta did not name it yet        removes it
-//	a segment after the last, with frames given up         a recovery has cut it off           removes it
-//	a segment after the last, with other frames            none: the meta's vote is outdated   fails
-//	a snapshot up to the chosen one                        its removal was interrupted         removes it
-//	a later snapshot, beyond the end of a closed log       none: Close removes those           sets it aside
-//	any other later snapshot                               no record named it yet              removes it
-//	an unreadable or wrong snapshot that the log named     corruption                          quarantines it
-//	any other snapshot of another directory                none                                sets it aside
-//	any other unreadable snapshot                          its writing was interrupted         removes it
+// The rows are in the order of the code. "Later" means a higher index than that of the snapshot from which the replica starts.
+//
+//	orphan                                              usual cause                       what recovery does
+//	a segment before the first                          a snapshot covers its entries     recycles or removes it
+//	a snapshot that the log named, but could not use    corruption                        quarantines it (quarantine.go)
+//	an intact snapshot of another directory             an operator                       sets it aside
+//	a snapshot beyond the end of a cleanly closed log   an operator: Close removes those  sets it aside
+//	an unreadable snapshot                              its writing was interrupted       removes it
+//	a later snapshot                                    no record named it yet            removes it
+//	any other snapshot                                  its removal was interrupted       removes it
+//	a segment after the last                            see outdated_meta.go              removes it
 //
 // Removing a later snapshot is safe, because nothing depends on one that no record names: the log is compacted, and a
 // leader's snapshot is acknowledged, only after that record.
 //
-// The protection has a gap. Recovery marks the log as open before it deals with the orphans. After a crash in between, the
-// next one cannot tell that the log was closed, and removes a snapshot beyond its end.
-//
-// checkUnclaimed looks for unclaimed segments before recovery writes anything, and removeOrphans does the rest as its last step.
-// If the disk is full in between, withRoom removes some orphans early; those are called expendable.
+// The fourth row can err both ways, and neither costs an acknowledged entry. A power loss can bring back a snapshot that the log
+// had removed without a sync, which is then set aside. And recovery marks the log as open before this step, so after a crash in
+// between, the next one removes a snapshot that it should have set aside.
 
 // unclaimedPrefix starts the names of the snapshots that were set aside. Only an operator removes them.
 const unclaimedPrefix = "unclaimed-"
-
-// checkUnclaimed returns an error if the log continues beyond the segments that the meta names. It also reserves the
-// numbers of the snapshots that were set aside, so that none of them is replaced.
-func (r *recovery) checkUnclaimed() error {
-	l := r.log
-	for _, name := range r.names {
-		if original, ok := strings.CutPrefix(name, unclaimedPrefix); ok {
-			n, _ := snapshotNumber(original)
-			l.shared.lastFile = max(l.shared.lastFile, n)
-		}
-
-		// In phaseCut, an unfinished recovery may have cut off the later segments, so their frames prove nothing.
-		n, ok := segmentNumber(name)
-		if !ok || n <= l.meta.lastSegment || l.meta.phase == phaseCut {
-			continue
-		}
-		data, err := readAll(l.dir, name)
-		if err != nil {
-			return err
-		}
-
-		// A segment gets a frame after its first, which is at offset zero, only once a meta names it. So such a frame shows
-		// that there was a later meta, unless a recovery has cut the segment off and crashed just before removeOrphans. That
-		// recovery has stored a new boot number, which is higher than that of any frame in the segment. An outdated meta has
-		// the boot number of those frames, or a lower one.
-		for f := range r.frames().headersFrom(n, data, l.block) {
-			if f.offset > 0 && f.boot >= uint64(l.meta.boot) {
-				return &DamageError{metaNames[0], 0, "it is older than " + name,
-					"put back the files that were replaced by earlier copies; if they are lost, " + nextReplace}
-			}
-		}
-	}
-	return nil
-}
-
-// noteExpendable lists the candidates for an early removal: the segments before the first one, which were kept only for followers
-// or for reuse, and the snapshots that are neither chosen nor named by the log.
-func (r *recovery) noteExpendable() {
-	l := r.log
-	used := []uint64{r.snapshot.file, l.image.latest.file, r.corruptSnapshot}
-	for _, name := range r.names {
-		if n, ok := segmentNumber(name); ok && n < l.meta.firstSegment {
-			r.expendable = append(r.expendable, name)
-		}
-		if n, ok := snapshotNumber(name); ok && !slices.Contains(used, n) {
-			r.expendable = append(r.expendable, name)
-		}
-	}
-}
-
-// withRoom runs a step that creates a file. If the disk is full, it removes the expendable files ahead of time, and repeats the
-// step. The meta that has dropped the segments must be durable.
-func (r *recovery) withRoom(create func() error) error {
-	err := create()
-	if !errors.Is(err, vfs.ErrFull) || len(r.expendable) == 0 {
-		return err
-	}
-
-	for _, name := range r.expendable {
-		if err := r.removeEarly(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	r.expendable = nil
-	return create()
-}
-
-// removeEarly removes an expendable file before recovery has made the log durable, unless a power loss could make it necessary.
-func (r *recovery) removeEarly(name string) error {
-	n, isSnapshot := snapshotNumber(name)
-	if !isSnapshot {
-		return r.log.dir.Remove(name)
-	}
-
-	// An intact earlier snapshot stays. The record that names the chosen one may be only in the page cache, and after a power
-	// loss the log would name the earlier one again. An unreadable snapshot is useless, and no record names a later one.
-	s, err := r.log.verify(n)
-	if err == nil && s.Index <= r.snapshot.Index {
-		return nil
-	}
-	return r.removeOrphanedSnapshot(n)
-}
 
 // removeOrphans is the last step of recovery. It deals with the files that the recovered log does not name, such as segments and
 // snapshots whose creation or removal a crash has interrupted.
@@ -186,8 +100,7 @@ func (r *recovery) removeOrphanedSnapshot(n uint64) error {
 		return err
 	}
 
-	// No crash explains a snapshot of another directory, which fails verification as a corrupt one does. Nor does one explain a
-	// snapshot beyond the end of a log that was closed cleanly, because Close removes those.
+	// verify reads the whole file. It takes a snapshot of another directory for corrupt, because the directory's ID differs.
 	corrupt := errors.Is(err, replica.ErrCorrupt)
 	foreign := corrupt && l.isForeignSnapshot(n)
 	beyondClosedLog := err == nil && r.wasClosed && s.Index > l.image.end().Index

@@ -6,7 +6,7 @@ import (
 )
 
 // A snapshot file is unpublished until a record in the log names it. Some never are: a save or a transfer fails, a later save
-// replaces the file, or the log is closed first. Nothing depends on such a file, so it may be removed at any time.
+// replaces the file, or the log is closed first. Nothing depends on a file that will never be named, so it may be removed.
 //
 // Close removes the unpublished snapshots beyond the end of the log. If a cleanly closed log ends at entry 90, recovery takes
 // a snapshot at 100 for one that an operator has brought in, and sets it aside; see unclaimed.go.

@@ -28,7 +28,7 @@ import (
 //	Sync                 empty      3             2        16 KiB   frame 2 is durable; Mark notes that in the meta
 //	Close                empty      3             2        16 KiB   the meta says that frame 2 is the last
 //
-// append.go has Append and Sync, and hard_state.go explains where the term, the vote and the commit index go. What only
+// append.go has Append, sync.go has Sync, and hard_state.go says where the term, the vote and the commit index go. What only
 // Open needs is in a recovery, which Open discards.
 
 // Options configures a Log. Life, Founding and BlockBytes are used only to initialize a new directory.
@@ -51,14 +51,15 @@ type Options struct {
 	Lock Locker
 	// Background, if set, runs task on another goroutine, and returns a function that waits for it. The log then preallocates
 	// each new segment while the previous one fills up, and notes in the vote files what is durable, without stalling a
-	// write. The directory must be safe for concurrent use. Without Lock, the log cannot pass a further note to a running
-	// task, so about one write in each MiB still waits for that task.
+	// write. The directory must be safe for concurrent use. Set Lock too: without it, about one write in each MiB still waits
+	// for the task that writes the vote files.
 	Background func(task func()) (wait func())
-	// CheckDiscard, if set, is called before Open records entries as missing because a segment or the snapshot is
-	// missing or corrupt. Only a leader can end that state afterwards. It gets the file's name, and a state with the latest
-	// known snapshot and the entries before any lost segment. Of the older entries that LoadBytes keeps out of memory, that
-	// state has only the configuration entries. If it returns an error, Open fails with it. Open has then not modified the
-	// directory, except that it may have repaired the file with the initial configuration.
+	// CheckDiscard, if set, is called before Open gives up a segment or snapshot that is absent or corrupt, and records its
+	// entries as missing. Only a leader can replace them afterwards. If CheckDiscard returns an error, Open fails with it, and
+	// has not modified the directory, except that it may have repaired the file with the initial configuration.
+	//
+	// file names the segment or snapshot. st has the latest known snapshot and the entries before any lost segment. Of the
+	// older entries that LoadBytes keeps out of memory, it has only the configuration entries.
 	CheckDiscard func(file string, st *core.State) error
 	// LoadBytes, if not zero, makes Open set replica.Opened.Fetches, and return only about that many bytes of committed
 	// entries, the latest ones. The others are described by core.State.Evicted, so the replica needs
@@ -103,13 +104,13 @@ type Log struct {
 	metaUnsynced bool        // vote-0 has a write that a sync must still make durable, and copy to vote-1
 	marks        durableMarks
 
-	// The frames (append.go). Between calls, meta.durable <= synced < next.number, and whatever is buffered fits into the
+	// The frames (append.go, sync.go). Between calls, meta.durable <= synced < next.number, and whatever is buffered fits into the
 	// current segment, so that writing it cannot run out of space.
 	image         image  // the log after all appended writes, including the buffered ones
 	next          frame  // the header of the next frame, with the latest commit index
 	synced        uint64 // the number of the last durable frame
 	content       []byte // the buffered records, which become the next frame
-	commitChanged bool   // next.commit is in no frame or meta yet, so a frame is due even without records
+	commitChanged bool   // next.commit waits for a frame, which is then due even without records
 	frameBuffer   []byte // for encoding a frame; content may be a part of it, see writeBuffered
 
 	// The segments (segment.go). The log consists of those from meta.firstSegment to meta.lastSegment.
@@ -152,7 +153,7 @@ type sharedFiles struct {
 	sending   *source  // the open file that ReadSnapshot last read from, or nil
 	leftovers []uint64 // unpublished snapshot files that could not be removed
 	obsolete  []string // files that may be removed at any time
-	keptFrom  uint64   // earlier segments may have been recycled, so a failed fetch from them is no error
+	keptFrom  uint64   // a segment number; earlier ones may be recycled, so a failed fetch from them is no error
 }
 
 // New returns a Log for dir. It does no I/O: call Open first, or pass the Log to replica.New, which does. New panics if
@@ -199,8 +200,9 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.dropNextSegment(), l.closeFiles())
 }
 
-// recordShutdown writes phaseClosed to the meta. The next recovery concludes three things from that, which must be true first:
-// the meta names the log's last frame, no snapshot of this log lies beyond that frame, and no journal is needed.
+// recordShutdown writes phaseClosed to the meta. The next recovery concludes from that phase that the meta names the log's last
+// frame, and that no journal is needed, so both must be true first. It also takes a snapshot file beyond the log's last entry for
+// an operator's, so the log's own are removed first (unpublished.go).
 func (l *Log) recordShutdown() error {
 	if l.failed != nil {
 		// What is durable is unknown, so the next recovery must treat this as a crash.
