@@ -83,3 +83,81 @@ func TestDiskTimelines(t *testing.T) {
 		})
 	}
 }
+
+// hangLeaderDisk elects a leader whose disk then hangs with an entry that both followers have stored.
+func hangLeaderDisk(t *testing.T, rules uint32) (*testCluster, *testReplica) {
+	c := newTestCluster(t, 3)
+	for _, r := range c.replicas {
+		r.cfg.Rules = rules
+	}
+	id := c.elect()
+	leader := c.replicas[id]
+
+	leader.auto = false
+	c.propose(id, 1)
+	c.deliver()
+	return c, leader
+}
+
+func TestLeaderTestsIdleDisksOnlyWhenItShould(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		rules     uint32
+		transfers bool
+		noops     Index
+	}{
+		{name: "ordinarily", noops: 1},
+		{name: "during a transfer", transfers: true},
+		{name: "in a recording of v0.5.0", rules: rulesOfV05},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			c, leader := hangLeaderDisk(t, tt.rules)
+			proposed := leader.log.lastIndex()
+			c.run(int(leader.untestedTicksMax()) - 2)
+
+			if tt.transfers {
+				c.cut = func(m *Message) bool { return m.Kind == KindTimeoutNow }
+				c.step(leader.cfg.ID, Input{Kind: InputTransfer, Tag: 2})
+			}
+			c.run(4)
+
+			if leader.role != RoleLeader || leader.transfer.active() != tt.transfers {
+				t.Fatalf("the replica is %v, with the transfer %+v", leader.role, leader.transfer)
+			}
+			if noops := leader.log.lastIndex() - proposed; noops != tt.noops {
+				t.Errorf("the leader has appended %d no-ops, want %d", noops, tt.noops)
+			}
+		})
+	}
+}
+
+// A snapshot shows that the disk makes progress only if it covers an entry whose write is pending.
+func TestSnapshotOfDurableEntriesDoesNotEndTheWait(t *testing.T) {
+	c := newTestCluster(t, 1)
+	id := c.elect()
+	r := c.replicas[id]
+	c.propose(id, 1, 2)
+
+	r.auto = false
+	c.propose(id, 3)
+	c.run(5)
+	c.snapshot(id)
+
+	if r.log.base.Index != r.log.persistedIndex {
+		t.Fatalf("the log is compacted up to %d, and durable up to %d", r.log.base.Index, r.log.persistedIndex)
+	}
+	if r.Raft.disk.waitTicks != 5 {
+		t.Errorf("the wait is %d ticks, want 5", r.Raft.disk.waitTicks)
+	}
+}
+
+// If the wait wrapped around, a disk that hangs would count as working again.
+func TestWaitForTheDiskSaturates(t *testing.T) {
+	var d diskMonitor
+	d.extendWait(foreverTicks-1, 100)
+	d.extendWait(10, 0)
+
+	if d.waitTicks != foreverTicks || d.aloneTicks() != 100 {
+		t.Errorf("the wait is %d ticks, of which %d are not shared; want %d and 100", d.waitTicks, d.aloneTicks(), foreverTicks)
+	}
+}

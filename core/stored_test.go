@@ -98,3 +98,50 @@ func TestTruncationSparesTheMessagesOfItsStep(t *testing.T) {
 		}
 	}
 }
+
+func TestLastStoredEntryThatMayMatch(t *testing.T) {
+	at := func(i Index, term Term) EntryID { return EntryID{Term: term, Index: i} }
+	s := storedLog{
+		base: storedRun{EntryID: at(500, 2)},
+		runs: []storedRun{{EntryID: at(600, 3)}, {EntryID: at(1000, 5)}},
+	}
+	for _, tt := range []struct{ last, want EntryID }{
+		{at(499, 2), at(499, 2)}, // before the base, nothing is known to conflict
+		{at(499, 4), at(499, 4)},
+		{at(500, 4), at(500, 2)},
+		{at(550, 2), at(500, 2)},
+		{at(550, 4), at(550, 3)},
+		{at(700, 4), at(600, 3)},
+		{at(700, 5), at(700, 5)},
+	} {
+		if got := s.conflict(tt.last); got != tt.want {
+			t.Errorf("a log that ends at %v may match up to %v, want %v", tt.last, got, tt.want)
+		}
+	}
+}
+
+// A peer needs the whole backlog, whose first entry begins a term. A compaction must keep the term of the entry before that
+// one, or the peer would reject the append that follows it.
+func TestCompactionKeepsTheTermBeforeTheBacklog(t *testing.T) {
+	c := &fetchingCluster{testCluster: newTestCluster(t, 3), away: 3}
+	for _, r := range c.replicas {
+		r.cfg.Fetches = true
+	}
+	c.installs = true
+	c.isolate(c.away)
+	c.id = c.elect()
+	leader := c.replicas[c.id]
+	peer := c.replicas[c.away]
+
+	c.grow(5)
+	c.snapshot(c.id)
+	if term, ok := leader.stored.term(0); term != 0 || !ok {
+		t.Fatalf("the position before the first entry has term %d (known: %t), want 0", term, ok)
+	}
+
+	c.cut = nil
+	c.serve(c.id, c.read)
+	if peer.Status().Last != leader.Status().Last || len(peer.chunks) > 0 {
+		t.Errorf("after %d chunks, the peer's log ends at %v", len(peer.chunks), peer.Status().Last)
+	}
+}

@@ -172,3 +172,73 @@ func TestPlannerExample(t *testing.T) {
 		w.step()
 	}
 }
+
+// failedPlanner returns a planner whose first save, of a snapshot at 10, has failed. Its delay is 20 ticks.
+func failedPlanner() *planner {
+	p := new(planner)
+	p.began(true)
+	p.failed(errNoSpace, 10)
+	return p
+}
+
+func TestFailedSaveIsRememberedUntilOneSucceeds(t *testing.T) {
+	p := failedPlanner()
+	p.tick(20, 10)
+	if err := p.retryOf(true).err; !errors.Is(err, errNoSpace) {
+		t.Errorf("the error before the retry is %v, want %v", err, errNoSpace)
+	}
+
+	p.began(true)
+	p.saved()
+	if err := p.retryOf(true).err; err != nil {
+		t.Errorf("the error after a successful save is %v", err)
+	}
+}
+
+// A retry takes time, and the ticks that pass meanwhile must not make its failure count as the first.
+func TestSlowRetryDoublesTheDelay(t *testing.T) {
+	p := failedPlanner()
+	p.tick(20, 10)
+	p.began(true)
+	p.tick(5, 10)
+
+	delay := p.failed(errNoSpace, 10)
+	if delay != 40 {
+		t.Errorf("the second failure delays the next save by %d ticks, want 40", delay)
+	}
+}
+
+func TestOnlyAnUrgentRequestEndsTheDelay(t *testing.T) {
+	for _, tt := range []struct {
+		request SnapshotRequest
+		want    core.Index
+	}{
+		{SnapshotRequest{Index: 10}, 0},
+		{SnapshotRequest{Index: 10, Data: true}, 0},
+		{SnapshotRequest{Index: 10, Urgent: true}, 10},
+		{SnapshotRequest{Index: 10, Data: true, Urgent: true}, 10},
+	} {
+		p := failedPlanner()
+		p.request(tt.request)
+		if at := p.next(10); at != tt.want {
+			t.Errorf("after %+v, the next snapshot is at %d, want %d", tt.request, at, tt.want)
+		}
+	}
+}
+
+// An idle host sleeps until the deadline, so that must be the end of the shorter delay, whichever kind has it.
+func TestPlannerDeadlineIsTheEarliest(t *testing.T) {
+	for _, dataFailsFirst := range []bool{false, true} {
+		p := planner{markers: true}
+		p.began(dataFailsFirst)
+		p.failed(errNoSpace, 10)
+		p.tick(5, 10)
+		p.began(!dataFailsFirst)
+		p.failed(errNoSpace, 10)
+
+		ticks, waits := p.deadline()
+		if ticks != 15 || !waits {
+			t.Errorf("data fails first: %t; the deadline is in %d ticks (%t), want 15", dataFailsFirst, ticks, waits)
+		}
+	}
+}

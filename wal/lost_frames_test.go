@@ -96,3 +96,37 @@ func TestBrokenChainIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// No torn write has a valid checksum, so a last frame with invalid records is corrupt even if nothing says that it was durable.
+func TestLastFrameWithInvalidRecordsIsReported(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	at := w.log.offset
+	const unknownRecord = 0xff
+	all(t, func() error { return w.log.writeFrame([]byte{unknownRecord}) })
+
+	o := w.open(t)
+	if len(o.Repairs) != 1 || o.Repairs[0].Kind != replica.RepairMissing || o.Repairs[0].Offset != at {
+		t.Errorf("the repairs are %v, want missing entries at offset %d", o.Repairs, at)
+	}
+}
+
+// If no frame is readable, recovery creates a segment. Its first frame must name the snapshot after which the log begins,
+// because a crash may leave no other frame.
+func TestSegmentThatReplacesTheWholeLogNamesTheSnapshot(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	covered := w.tail.EntryID
+	all(t, w.publish(w.tail, 0), w.sync, w.log.Close)
+	must(nil, w.files.Remove(segmentName(1)))
+	w.open(t)
+
+	data, _ := w.files.Read(segmentName(1))
+	content, _ := newFrameReader(&w.log.meta, new(frame)).frameAt(1, data, 0)
+	var first image
+	corruption := first.replay(content, true)
+	if corruption != "" || first.base.EntryID != covered || first.latest.EntryID != covered {
+		t.Errorf("the first frame begins the log after %v, and names the snapshot %v, want %v; corruption: %q",
+			first.base.EntryID, first.latest.EntryID, covered, corruption)
+	}
+}

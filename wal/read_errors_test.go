@@ -174,3 +174,31 @@ func TestTransientReadErrorChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+// A frame that was never durable follows a torn one, and cannot be read during recovery. It must be erased all the same,
+// because its blocks may become readable again.
+func TestUnreadableFrameAfterTheEndIsErased(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync, w.restart) // the meta now records the last frame as durable
+	end := w.log.offset
+	all(t, w.grow(1000), w.log.writeBuffered)
+	stale := w.log.offset
+	all(t, w.grow(10), w.log.writeBuffered)
+
+	segment := segmentName(1)
+	data, _ := w.files.Read(segment)
+	clear(data[end:stale])
+	w.files.Put(segment, data)
+	w.files = withBadSectors(w.files, segment, stale, stale+vfs.SectorBytes)
+
+	o := w.open(t)
+	if len(o.State.Entries) != 1 || o.State.HardState.Missing != (core.EntryID{}) {
+		t.Fatalf("recovery finds %d entries, and %+v", len(o.State.Entries), o.State.HardState)
+	}
+
+	w.files.Fault = nil
+	data, _ = w.files.Read(segment)
+	if slices.Max(data[w.log.offset:]) != 0 {
+		t.Error("the frame is still in the segment")
+	}
+}
