@@ -15,7 +15,7 @@ import (
 //	Blocked   Unfit    meaning for the promotion
 //	set       clear    wait
 //	set       set      wait, unless the other voters can serve clients without me and I displace no healthy one
-//	clear     either   do not wait for me
+//	clear     either   do not wait for me (beside a blocked voter, Unfit can still delay it; see shortfall.go)
 //
 // The flags are chosen in two steps. First the state machine calls for some (applyFlags). If the learner is behind, they depend
 // on its applyState (apply_rounds.go), and on what the plan does to the quorum (planEffect):
@@ -47,7 +47,7 @@ const (
 	// of three is replaced.
 	planSameQuorum planEffect = iota
 	// planLargerQuorum: a quorum needs more voters than now, as when one voter becomes two, or three become four. The learner
-	// is then needed at once, or after fewer failures than the cluster tolerates now.
+	// is then needed at once, or after no more failures than the cluster tolerates now.
 	planLargerQuorum
 	// planNewMajority: the plan drops voters, and those that stay are no majority afterwards, as when a sole voter is replaced,
 	// or two of three.

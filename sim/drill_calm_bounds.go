@@ -82,7 +82,7 @@ func (d *driller) writesToFast(h *host) (writes int) {
 	shorterTimeout := uint64(cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks))
 
 	// The estimate is at most the longest wait, which the host has measured. And no wait of stallTimeouts (10) election timeouts
-	// or more enters the estimate in full: the replica regards it as a stall, which says little about the disk's usual latency.
+	// or more enters the estimate: the replica always regards it as a stall, and counts it as one election timeout.
 	longestWaitTicks := h.writes.busyTicksMax
 	estimateTicks := min(longestWaitTicks, stallTimeouts*longerTimeout)
 	for estimateTicks > shorterTimeout/2 {

@@ -163,7 +163,7 @@ type catchUpBudget struct {
 // excess describes the first count that exceeds the budget, or returns "". sent has the leader's messages, and received the
 // replica's.
 func (b *catchUpBudget) excess(sent, received *linkTraffic) string {
-	// The counts do not say which pages were rejected, so a probe is estimated as an average page, rounded up. If it was larger,
+	// The counts do not say which pages were rejected, so a probe is estimated as an average page plus one entry. If it was larger,
 	// the rest must fit into the margin of wasteFactor.
 	pageEntries := sent.entries/max(sent.pages, 1) + 1
 	entriesMax := wasteFactor*b.lackedEntries + wastedProbes*pageEntries

@@ -15,8 +15,8 @@ import (
 // delay the promotion, and sets Unfit, which says that it should not be made leader.
 //
 // For example, the election timeout is 10 ticks. At tick 100, a learner that has applied 40 entries receives a plan that drops a
-// voter for it. A learner may displace a voter only if its state machine has proved to be slow. So it matters when it sends a
-// response with Unfit and without Blocked:
+// voter for it. Until it has caught up, it may displace a healthy voter only if its state machine has proved to be slow. So it
+// matters when it sends a response with Unfit and without Blocked:
 //
 //	at tick   having applied   stoppedWaiting
 //	110       45               stays false: it has not measured its progress for gainTimeouts

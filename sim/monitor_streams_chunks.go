@@ -144,7 +144,7 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 		return
 	}
 	if m.Kind == core.KindInstallSnapshotResponse {
-		cc.checkCounted(m, &after) // even if the peer has restarted, because all that it acknowledges is durable
+		cc.checkCounted(m, &after) // even if the peer has restarted since it sent the response
 	}
 
 	if before.State != progress.Snapshot || after.Boot != before.Boot {
