@@ -4,9 +4,9 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 
 // Probing: how a leader finds where a peer's log matches its own (dissertation §3.5).
 //
-// A peer is in state Probe under a new leader, and after a rejection, a restart or a snapshot transfer that was given up.
-// The leader then sends one append at a time, the probe, which follows entry Next-1 and ends at ProbeLast.
-// It waits for the response before it pipelines (state Replicate), because after a wrong guess the peer would reject a whole window of appends.
+// A peer is in state Probe under a new leader, after a rejection or a restart, and after a snapshot transfer that leaves its
+// position in doubt. The leader then sends one append at a time, the probe, which follows entry Next-1 and ends at ProbeLast. It
+// waits for the response before it pipelines (state Replicate), because after a wrong guess the peer would reject a whole window.
 //
 // The invariant is Match < Next: the leader never goes back to entries that the peer has acknowledged. Nothing in this file
 // changes Match, so a wrong decision here costs time or bandwidth, but cannot commit an entry.
