@@ -13,10 +13,11 @@ import (
 //	Rule 3  Until then, it begins a snapshot only if it has another reason, such as a request.          justifiesSnapshot
 //
 // A replica resets n when a save succeeds. It also resets n when it finds, after the delay, that it has nothing left to save.
-// That happens only if a leader's snapshot has meanwhile covered the entries of the failed one. The checker cannot always see
-// this second kind of reset, so it keeps two bounds on n. The latest snapshot is the durable one with the highest index.
+// That happens only if a leader's snapshot covers the entries of the failed one, even before that fails. The checker cannot always
+// see this second kind of reset, so it keeps two bounds on n. The latest snapshot is the durable one with the highest index.
 //
-//	n is at least   the failures since the latest snapshot last changed, because no reset can have occurred among those
+//	n is at least   1 if the latest snapshot covers the previous failed one. Otherwise no reset can have occurred, so the
+//	                bound rises by one.
 //	n is at most    the failures since a reset that the checker has seen: a successful save, or a delay that has expired
 //	                when no snapshot was possible
 //
@@ -26,7 +27,7 @@ import (
 //	  7   a save fails                                          1         1     announce 20 ticks
 //	 27   the delay expires                                                     begin a snapshot
 //	 30   that fails too                                        2         2     announce 40 ticks
-//	 50   a leader's snapshot arrives, and then new entries
+//	 50   a leader's snapshot covers it; new entries follow
 //	 70   the delay expires                                                     begin a snapshot
 //	 72   that fails too                                        1         3     announce 20 to 80 ticks
 //
@@ -56,8 +57,8 @@ type saveRetry struct {
 
 	// failuresMin and failuresMax are the two bounds on n.
 	failuresMin, failuresMax uint32
-	// latestAtFailure is the index of the latest snapshot when the last save failed.
-	latestAtFailure core.Index
+	// failedIndex is the index of the last snapshot that failed, and latestAtFailure that of the latest snapshot at that time.
+	failedIndex, latestAtFailure core.Index
 
 	// handedBeforeTicks is the last entry that the replica had handed to its state machine before the current event's ticks,
 	// which are an event's first input. The replica decides at a tick whether to retry, so rule 2 must not count entries from
@@ -92,9 +93,10 @@ func (c *Checker) beginRetryDelay(i int, delayTicks uint64) {
 	s := &r.pace.retry
 
 	latest := r.core.Status().Snapshot.Index // r.st, the last observed status, may be out of date in the middle of an event
-	if latest != s.latestAtFailure {
-		s.failuresMin = 0 // the replica may have reset n since the previous failure
+	if latest != 0 && latest >= s.failedIndex {
+		s.failuresMin = 0 // the previous failure is covered, so the replica may have reset n since
 	}
+	s.failedIndex = r.pace.own.index
 	s.latestAtFailure = latest
 	s.failuresMin++
 	s.failuresMax++
