@@ -269,7 +269,7 @@ var refusalNames = [...]string{
 	"no entry of the term committed yet", "a change is pending", "configuration moved on",
 	"nothing changes", "the id is not above all that were ever used", "no such member", "two operations on one replica",
 	"no voters would be left", "too many members",
-	"too many voters are down, cannot store entries or are catching up",
+	"too many voters are silent, cannot store entries or are catching up",
 	"id too far above those used", "disk stalled",
 }
 
