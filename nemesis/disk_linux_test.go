@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -21,7 +22,9 @@ func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	program, dir := build(t), t.TempDir()
 	at := disk(dir, 0)
-	const mib = 100 // a smaller disk cannot hold the log up to the first snapshot
+
+	// The store's 300 incompressible values exceed the free space, so no snapshot or compaction can avoid a full disk.
+	const mib, freeMiB, keys, valueBytes = 200, 50, 300, 200_000
 	unmount, err := mount(at, mib)
 	if err != nil {
 		t.Skip(err)
@@ -32,15 +35,17 @@ func TestFullDisk(t *testing.T) {
 		}
 	})
 	ballast := filepath.Join(at, "ballast")
-	if err := os.WriteFile(ballast, make([]byte, mib/2<<20), 0o600); err != nil {
+	if err := os.WriteFile(ballast, make([]byte, (mib-freeMiB)<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c, cl := start(t, program, dir, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 	defer cancel()
 	makeFirstLead(ctx, t, cl)
-	for i := range 5 * mib { // as much as the whole disk
-		if _, err := cl.Put(ctx, fmt.Sprint(i%10), make([]byte, 200_000)); err != nil {
+	value := make([]byte, valueBytes)
+	for i := range 500 {
+		_, _ = rand.Read(value) // it never fails
+		if _, err := cl.Put(ctx, fmt.Sprint(i%keys), value); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
 	}
