@@ -138,7 +138,7 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 			c.ask(0, http.MethodGet, "/readyz")
 			session := decodeAll[struct{ Session uint64 }](t, c.ask(0, http.MethodPost, "/v1/sessions"))[0].Session
 			call[string](t, c.replicas[0], "book", "0", inSession(session, 1)...)
-			call[string](t, c.replicas[0], "repeat", beforeSummerTime)
+			weekLater := call[string](t, c.replicas[0], "repeat", beforeSummerTime)
 			booked, stop := c.bookSeats()
 			defer stop()
 
@@ -170,6 +170,18 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 					t.Errorf("replica %d repeats the release's reply as %q", i+1, reply)
 				}
 			}
+
+			// The upgrade raises the service revision, which makes each replica take a snapshot. v0.9.0 has today's revision, and
+			// its clusters have fixed offsets, which ignore summer time.
+			wantWeekLater := "2027-04-03T20:00:00+02:00"
+			if release.Version == "v0.9.0" {
+				wantWeekLater = "2027-04-03T20:00:00+01:00"
+			} else {
+				c.awaitSnapshots()
+			}
+			if got := call[string](t, c.replicas[0], "repeat", beforeSummerTime); got != wantWeekLater || got != weekLater {
+				t.Errorf("a week later is %s, and was %s in the release; want %s", got, weekLater, wantWeekLater)
+			}
 			c.checkOnOtherHosts(today)
 		})
 	}
@@ -177,21 +189,20 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 
 const beforeSummerTime = `"2027-03-27T20:00:00+01:00"`
 
-// checkOnOtherHosts restarts the upgraded replicas with another initial state, and then in another time zone.
-func (c *hallCluster) checkOnOtherHosts(program string) {
-	t := c.t
+func (c *hallCluster) awaitSnapshots() {
 	for i := range c.replicas {
-		retry(t, func(context.Context) error {
+		retry(c.t, func(context.Context) error {
 			if c.metric(i, "snapshot_index") == 0 {
 				return fmt.Errorf("replica %d has no snapshot", i+1)
 			}
 			return nil
 		})
 	}
-	if got := call[string](t, c.replicas[0], "repeat", beforeSummerTime); got != "2027-04-03T20:00:00+02:00" {
-		t.Errorf("a week later is %s, unlike in the release", got)
-	}
+}
 
+// checkOnOtherHosts restarts the upgraded replicas with another initial state, and then in another time zone.
+func (c *hallCluster) checkOnOtherHosts(program string) {
+	t := c.t
 	state := c.ask(0, http.MethodGet, "/v1/call/all")
 	restartAll := func(env ...string) {
 		c.env = env
