@@ -1,10 +1,12 @@
 package wal
 
 import (
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -127,6 +129,37 @@ func TestSpareOfAnySizeCanBeReadAgain(t *testing.T) {
 	opened, err := New(w.files, w.options).Open()
 	if err != nil || len(opened.State.Entries) != int(w.tail.Index) {
 		t.Errorf("the log has %d of %d entries, error %v", len(opened.State.Entries), w.tail.Index, err)
+	}
+}
+
+// Whatever the sizes of the segments, the blocks and the writes are, and however a segment was preallocated, the next start
+// finds every entry. Most of the sizes are no multiple of the pieces or of the buffer of zeros.
+func TestSegmentsOfRandomSizesCanBeReadAgain(t *testing.T) {
+	for seed := range testsize.Scale[uint64](12, 30, 200) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		w := newWorkload()
+		w.options.SegmentBytes = 64<<10 + rng.Int64N(4*sparePieceBytes)
+		w.options.BlockBytes = vfs.SectorBytes << rng.IntN(4)
+		w.files.BlockBytes = w.options.BlockBytes
+		if seed%4 != 0 {
+			w.options.Background = atOnce
+		}
+		if seed%4 != 1 {
+			w.options.Lock = new(sync.Mutex)
+		}
+
+		// The largest writes end a segment before the next one is complete.
+		writeBytesMax := int(w.options.SegmentBytes) >> rng.IntN(5)
+		must(nil, w.begin())
+		for w.log.next.segment < 3 {
+			w.writeAndSync(1 + rng.IntN(writeBytesMax))
+		}
+
+		opened, err := New(w.files.Crash(rng.IntN), w.options).Open()
+		if last, chain := endOf(&opened.State); err != nil || last != w.tail.EntryID || chain != w.tail.Digest {
+			t.Errorf("seed %d, segments of %d bytes: the log ends at %v instead of %v, error %v",
+				seed, w.options.SegmentBytes, last, w.tail.EntryID, err)
+		}
 	}
 }
 
