@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -133,6 +134,10 @@ type host struct {
 	onSend func(m *core.Message)
 	// appendErr, when set, fails appends.
 	appendErr error
+	// stored, when set, is the Persistent state machine that contains sm.
+	stored *storedLedger
+	// applyBytes, when set, replaces the limit of testConfig.
+	applyBytes uint64
 }
 
 func testConfig(id core.ReplicaID) core.Config {
@@ -171,7 +176,9 @@ func (n *host) start(o Options) {
 		n.sm = &ledger{observe: observe}
 	}
 	n.applied = o.Applied
-	r, err := New(testConfig(n.id), o, n.disk, n)
+	config := testConfig(n.id)
+	config.Limits.ApplyBytes = cmp.Or(n.applyBytes, config.Limits.ApplyBytes)
+	r, err := New(config, o, n.disk, n)
 	if err != nil {
 		n.t.Fatalf("start of replica %d: %v", n.id, err)
 	}
@@ -284,11 +291,19 @@ func (n *host) sync(k int) {
 	n.replica.Completed(seq, nil)
 }
 
+// stateMachine returns the state machine on which tasks run.
+func (n *host) stateMachine() StateMachine {
+	if n.stored != nil {
+		return n.stored
+	}
+	return n.sm
+}
+
 // run does the first task.
 func (n *host) run() {
 	t := n.tasks[0]
 	n.tasks = slices.Delete(n.tasks, 0, 1)
-	t.Run(n.sm)
+	t.Run(n.stateMachine())
 	switch t.Kind {
 	case TaskApply:
 		n.applied = t.Entries[len(t.Entries)-1].EntryID
@@ -302,7 +317,7 @@ func (n *host) run() {
 func (n *host) save() {
 	t := n.saves[0]
 	n.saves = slices.Delete(n.saves, 0, 1)
-	t.Run(n.sm)
+	t.Run(n.stateMachine())
 	n.replica.Applied(t)
 }
 
@@ -412,6 +427,8 @@ type walk struct {
 	up      []bool
 	flight  []core.Message
 	options Options
+	// slowDisk, when set, is a host that seldom completes its writes.
+	slowDisk *host
 
 	tag       uint64
 	applied   map[uint64][]byte // command by index, on any replica
@@ -457,11 +474,7 @@ func (w *walk) step(faults bool) {
 	n := w.hosts[i]
 	if !w.up[i] {
 		if !faults || w.chance(1, 20) {
-			o := w.options
-			if w.chance(1, 2) {
-				o.Applied = n.applied // the state machine keeps its state itself
-			}
-			n.start(o)
+			w.restart(n)
 			if s := n.replica.Core().Status(); s.Applied > s.Snapshot.Index {
 				w.counts["state machine kept"]++
 			}
@@ -478,7 +491,7 @@ func (w *walk) step(faults bool) {
 	case k < 45:
 		w.deliver(faults)
 	case k < 60:
-		if len(n.writes) > 0 {
+		if len(n.writes) > 0 && (n != w.slowDisk || w.chance(1, 10)) {
 			n.sync(1 + w.rng.IntN(len(n.writes)))
 		}
 	case k < 72:
@@ -517,6 +530,18 @@ func (w *walk) step(faults bool) {
 		w.t.Fatalf("replica %d: %v", n.id, err)
 	}
 	w.collect(n)
+}
+
+func (w *walk) restart(n *host) {
+	if n.stored != nil {
+		w.reopen(n)
+		return
+	}
+	o := w.options
+	if w.chance(1, 2) {
+		o.Applied = n.applied // the state machine keeps its state itself
+	}
+	n.start(o)
 }
 
 func (w *walk) propose(n *host) {
