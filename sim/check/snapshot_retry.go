@@ -16,8 +16,8 @@ import (
 // That happens only if a leader's snapshot covers the entries of the failed one, even before that fails. The checker cannot always
 // see this second kind of reset, so it keeps two bounds on n. The latest snapshot is the durable one with the highest index.
 //
-//	n is at least   1 if the latest snapshot covers the previous failed one. Otherwise no reset can have occurred, so the
-//	                bound rises by one.
+//	n is at least   1 if the latest snapshot covers the previous failed one, and the replica may have been idle since.
+//	                Otherwise no reset can have occurred, so the bound rises by one.
 //	n is at most    the failures since a reset that the checker has seen: a successful save, or a delay that has expired
 //	                when no snapshot was possible
 //
@@ -29,7 +29,11 @@ import (
 //	 30   that fails too                                        2         2     announce 40 ticks
 //	 50   a leader's snapshot covers it; new entries follow
 //	 70   the delay expires                                                     begin a snapshot
-//	 72   that fails too                                        1         3     announce 20 to 80 ticks
+//	 72   that fails too                                        3         3     announce 80 ticks
+//	 80   a leader's snapshot covers that one
+//	 85   an urgent request for a later entry ends the delay
+//	 90   that entry is handed over                                             begin a snapshot
+//	 92   that fails too                                        1         4     announce 20 to 160 ticks
 //
 // A replica whose state machine keeps its own files (replica.Persistent) backs off separately for snapshots with and without
 // data. The checker does not tell those apart, so each rule has an exemption for such a replica, in snapshot_persistent.go.
@@ -59,6 +63,8 @@ type saveRetry struct {
 	failuresMin, failuresMax uint32
 	// failedIndex is the index of the last snapshot that failed, and latestAtFailure that of the latest snapshot at that time.
 	failedIndex, latestAtFailure core.Index
+	// mayHaveIdled is set if, before the last snapshot began, there may have been a tick without a delay and with nothing to save.
+	mayHaveIdled bool
 
 	// handedBeforeTicks is the last entry that the replica had handed to its state machine before the current event's ticks,
 	// which are an event's first input. The replica decides at a tick whether to retry, so rule 2 must not count entries from
@@ -93,7 +99,7 @@ func (c *Checker) beginRetryDelay(i int, delayTicks uint64) {
 	s := &r.pace.retry
 
 	latest := r.core.Status().Snapshot.Index // r.st, the last observed status, may be out of date in the middle of an event
-	if latest != 0 && latest >= s.failedIndex {
+	if s.mayHaveIdled && latest != 0 && latest >= s.failedIndex {
 		s.failuresMin = 0 // the previous failure is covered, so the replica may have reset n since
 	}
 	s.failedIndex = r.pace.own.index
@@ -155,7 +161,10 @@ func (c *Checker) checkRetryHonored(i int) *violation {
 }
 
 // noteBegun records that a snapshot has begun, for any reason. That does not reset n, because that snapshot may fail too.
-func (s *saveRetry) noteBegun() {
+// hadWork says whether the replica had something to save at the ticks of this event. If so, and the delay has lasted until this
+// event, it has never been idle.
+func (s *saveRetry) noteBegun(hadWork bool) {
+	s.mayHaveIdled = !s.delayed() || !hadWork
 	s.retryPending = false
 	s.delayEndsAt = 0
 }
