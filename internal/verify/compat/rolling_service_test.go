@@ -117,6 +117,7 @@ func awaitProgress(t *testing.T, counter func() int) {
 func TestRollingUpgradeOfAService(t *testing.T) {
 	testsize.FullOnly(t)
 	releases := must(gocmd.Releases("../../.."))[1:] // v0.1.0 has no services
+	beforeV09 := releases[:slices.IndexFunc(releases, func(r gocmd.Release) bool { return r.Version == "v0.9.0" })]
 	if !testsize.Full() {
 		releases = releases[len(releases)-1:] // Each release has to be compiled.
 	}
@@ -171,13 +172,14 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 				}
 			}
 
-			// The upgrade raises the service revision, which makes each replica take a snapshot. v0.9.0 has today's revision, and
-			// its clusters have fixed offsets, which ignore summer time.
+			// v0.9.0 has today's service revision. An upgrade from an earlier release raises it, which makes each replica take a
+			// snapshot.
+			if slices.Contains(beforeV09, release) {
+				c.awaitSnapshots()
+			}
 			wantWeekLater := "2027-04-03T20:00:00+02:00"
 			if release.Version == "v0.9.0" {
-				wantWeekLater = "2027-04-03T20:00:00+01:00"
-			} else {
-				c.awaitSnapshots()
+				wantWeekLater = "2027-04-03T20:00:00+01:00" // Its clusters have fixed offsets, which ignore summer time.
 			}
 			if got := call[string](t, c.replicas[0], "repeat", beforeSummerTime); got != wantWeekLater || got != weekLater {
 				t.Errorf("a week later is %s, and was %s in the release; want %s", got, weekLater, wantWeekLater)
