@@ -13,8 +13,9 @@ import (
 //	Rule 3  Until then, it begins a snapshot only if it has another reason, such as a request.          justifiesSnapshot
 //
 // A replica resets n when a save succeeds. It also resets n when it finds, after the delay, that it has nothing left to save.
-// That happens only if a leader's snapshot covers the entries of the failed one, even before that fails. The checker cannot always
-// see this second kind of reset, so it keeps two bounds on n. The latest snapshot is the durable one with the highest index.
+// The simulated hosts request no snapshot beyond the entries that have been handed over. That reset therefore happens only if a
+// leader's snapshot covers the entries of the failed one, even before that fails. The checker cannot always see it, so it keeps
+// two bounds on n. The latest snapshot is the durable one with the highest index.
 //
 //	n is at least   1 if the latest snapshot covers the previous failed one, and the replica may have been idle since.
 //	                Otherwise no reset can have occurred, so the bound rises by one.
@@ -31,9 +32,7 @@ import (
 //	 70   the delay expires                                                     begin a snapshot
 //	 72   that fails too                                        3         3     announce 80 ticks
 //	 80   a leader's snapshot covers that one
-//	 85   an urgent request for a later entry ends the delay
-//	 90   that entry is handed over                                             begin a snapshot
-//	 92   that fails too                                        1         4     announce 20 to 160 ticks
+//	152   the delay expires, and there is nothing to save       0         0
 //
 // A replica whose state machine keeps its own files (replica.Persistent) backs off separately for snapshots with and without
 // data. The checker does not tell those apart, so each rule has an exemption for such a replica, in snapshot_persistent.go.
@@ -63,7 +62,7 @@ type saveRetry struct {
 	failuresMin, failuresMax uint32
 	// failedIndex is the index of the last snapshot that failed, and latestAtFailure that of the latest snapshot at that time.
 	failedIndex, latestAtFailure core.Index
-	// mayHaveIdled is set if, before the last snapshot began, there may have been a tick without a delay and with nothing to save.
+	// mayHaveIdled is set if, since the last failure, there may have been a tick without a delay and with nothing to save.
 	mayHaveIdled bool
 
 	// handedBeforeTicks is the last entry that the replica had handed to its state machine before the current event's ticks,
@@ -102,6 +101,7 @@ func (c *Checker) beginRetryDelay(i int, delayTicks uint64) {
 	if s.mayHaveIdled && latest != 0 && latest >= s.failedIndex {
 		s.failuresMin = 0 // the previous failure is covered, so the replica may have reset n since
 	}
+	s.mayHaveIdled = false
 	s.failedIndex = r.pace.own.index
 	s.latestAtFailure = latest
 	s.failuresMin++
@@ -162,9 +162,11 @@ func (c *Checker) checkRetryHonored(i int) *violation {
 
 // noteBegun records that a snapshot has begun, for any reason. That does not reset n, because that snapshot may fail too.
 // hadWork says whether the replica had something to save at the ticks of this event. If so, and the delay has lasted until this
-// event, it has never been idle.
+// event, it has not been idle.
 func (s *saveRetry) noteBegun(hadWork bool) {
-	s.mayHaveIdled = !s.delayed() || !hadWork
+	if !s.delayed() || !hadWork {
+		s.mayHaveIdled = true
+	}
 	s.retryPending = false
 	s.delayEndsAt = 0
 }
@@ -184,6 +186,11 @@ func (s *saveRetry) resetCount() {
 //   - the requested one, if that is beyond submitted, or else
 //   - the retry. A request for data does not hasten that, because the retry only compacts the log, and need not have data.
 func (s *saveRetry) noteRequest(q replica.SnapshotRequest, submitted core.Index) {
+	if q.Urgent {
+		// While a leader's snapshot waits for the disk, the replica may cancel the delay although it has nothing to take.
+		s.mayHaveIdled = true
+	}
+
 	needsNewSnapshot := q.Index > submitted
 	hastensRetry := !q.Data && s.retryNeeded(submitted)
 	if q.Urgent && (needsNewSnapshot || hastensRetry) {
