@@ -42,6 +42,18 @@ func TestCanonicalHashCoversAllButTime(t *testing.T) {
 	checkCoverage(t, func(r *Raft) uint64 { return r.CanonicalHash(sameID) }, slices.Concat(follows, timeOnly))
 }
 
+// A stream keeps its round trip if the limits change to one chunk at a time, and waits that much longer for a response.
+func TestHashCoversTheRoundTripOfAStreamWithoutPipelining(t *testing.T) {
+	c := newStreamingCluster(t, 0)
+	withTrip := func(ticks uint32) uint64 {
+		c.peer.Stream.TripTicks = ticks
+		return c.sender.Hash()
+	}
+	if withTrip(1) == withTrip(2) {
+		t.Error("streams with different round trips have the same hash")
+	}
+}
+
 // A window gets back the messages and the bytes that a loss has cost it at different rates.
 func TestHashCoversTheBytesThatAWindowWithholds(t *testing.T) {
 	c := newTestCluster(t, 3)

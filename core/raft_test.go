@@ -365,3 +365,25 @@ func TestSnapshotSaysWhoVotes(t *testing.T) {
 		t.Errorf("it goes by %+v", got)
 	}
 }
+
+// A host tells by the second result that an entry was compacted or never appended, and must not take it for an empty one.
+func TestEntryReportsWhetherTheLogHoldsIt(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	c.propose(l, 1, 2, 3)
+	c.run(3)
+	c.snapshot(l)
+	c.propose(l, 4, 5)
+
+	r := c.replicas[l]
+	st := r.Status()
+	if st.First <= 1 {
+		t.Fatal("nothing has been compacted")
+	}
+	for i := range st.Last.Index + 2 {
+		e, ok := r.Entry(i)
+		if want := i >= st.First && i <= st.Last.Index; ok != want || (ok && e.Index != i) {
+			t.Errorf("with entries %d to %d, Entry(%d) returns %v, %v", st.First, st.Last.Index, i, e.EntryID, ok)
+		}
+	}
+}

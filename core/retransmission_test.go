@@ -49,6 +49,28 @@ func TestRetransmissionIsBounded(t *testing.T) {
 	}
 }
 
+// A late acknowledgement says nothing about the probed index. Pipelining from it would resend a window for each of them.
+func TestLateAcknowledgementDoesNotEndAProbe(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	c.run(3)
+	peer := c.replicas[l].peer(l%3 + 1)
+	match := peer.Match
+	c.isolate(peer.ID)
+	c.propose(l, 1, 2, 3, 4, 5)
+	c.deliver()
+	peer.BecomeProbe(match + 5)
+
+	stored := EntryID{Term: c.replicas[l].term, Index: match + 1}
+	c.step(l, Input{Kind: InputMessage, Message: &Message{
+		Kind: KindAppendEntriesResponse, Cluster: 7, From: peer.ID, To: l, Term: c.replicas[l].term, Boot: peer.Boot,
+		AppendEntriesResponse: AppendEntriesResponse{Prev: match, Match: stored.Index, Hint: stored},
+	}})
+	if peer.Match != match+1 || peer.State != progress.Probe || peer.Next != match+5 {
+		t.Errorf("the peer is in state %v with Match %d and Next %d, want a probe at %d", peer.State, peer.Match, peer.Next, match+5)
+	}
+}
+
 // A leader keeps one older snapshot for a transfer. When its receiver restarts, that place is free at once.
 func TestTransferSurvivesSnapshotsAfterARestart(t *testing.T) {
 	c := newTestCluster(t, 3)

@@ -94,6 +94,17 @@ func TestAcknowledgementWithinTheOnlyChunkSendsTheNext(t *testing.T) {
 	}
 }
 
+// However often a chunk has been repeated, a model checker can make it overdue.
+func TestExpireMakesAChunkOverdue(t *testing.T) {
+	c := newStreamingCluster(t, 0)
+	for repeats := range 10 {
+		c.sender.Expire(TimerHeartbeat, 0)
+		if sent := c.acknowledge(0); len(sent) != 1 {
+			t.Fatalf("after %d repetitions, the leader sends chunks at %v, want one", repeats, sent)
+		}
+	}
+}
+
 func TestLateAcknowledgementEndsANeedlessSnapshotTransfer(t *testing.T) {
 	c := newStreamingCluster(t, 0)
 	covered := c.sender.snapshot.EntryID
