@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -196,6 +197,14 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 		w.flush(true)
 		return b.Bytes()
 	}
+	// The digest of this body leaves out its only session, so a restore that skipped the session would notice nothing.
+	undigested := func(id byte) []byte {
+		m := New(limits)
+		m.index, m.time, m.revision = 20, 30, 7
+		body := make72(limits, 1)
+		binary.LittleEndian.PutUint64(body[len(body)-8:], m.Digest())
+		return inBlocks(append(body, id, 0, 30, 0))
+	}
 	for name, b := range map[string][]byte{
 		"keys out of order":          write(nil, []r{key("b", 1), key("a", 2)}, nil),
 		"key twice":                  write(nil, []r{key("a", 1), key("a", 1)}, nil),
@@ -206,6 +215,8 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 		"sessions out of order":      write([]s{{ID: 2, Active: 30}, {ID: 1, Active: 30}}, nil, nil),
 		"session 0":                  write([]s{{ID: 0, Active: 30}}, nil, nil),
 		"session of the future":      write([]s{{ID: 21, Active: 30}}, nil, nil),
+		"session 0, undigested":      undigested(0),
+		"future session, undigested": undigested(21),
 		"active in the future":       write([]s{{ID: 1, Active: 31}}, nil, nil),
 		"expired":                    write([]s{{ID: 1, Active: 19}}, nil, nil),
 		"serial without reply":       write([]s{{ID: 1, Active: 30, Serial: 1}}, nil, nil),

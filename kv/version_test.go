@@ -134,6 +134,9 @@ func TestFork(t *testing.T) {
 		s.at = 1000
 		s.Fork(s.at, 0)
 		s = s.restored()
+		if history, epoch := s.History(); history != 0 { // version 1 has neither
+			equal(t, "epoch", epoch, 1000)
+		}
 		equal(t, "key", s.get("k"), "v@1")
 		equal(t, "old session", s.do(increment(session, 1)).Status, StatusSessionUnknown)
 		equal(t, "next version", s.put("k", "w"), 1001)

@@ -171,6 +171,22 @@ func (c *counting) Ascend(from, end []byte, visit func(key, value []byte) bool) 
 	})
 }
 
+// A record that has returned to an earlier version has a valid checksum, and the saved totals still match the digest.
+func TestSmallStoreWithAStaleRecordDoesNotResume(t *testing.T) {
+	name := fill(t, 10, 10)
+	d, m := restart(t, name)
+	engineKey := append([]byte{'k'}, numbered(3)...)
+	stale, err := d.Get(engineKey)
+	check(t, err)
+	stale = bytes.Clone(stale)
+	put(t, m, numbered(3), []byte("new"))
+	check(t, errors.Join(m.Commit(m.Index(), 1), m.Sync(), d.Put(engineKey, stale), d.Save(d.Saved()), d.Close()))
+
+	if _, err := kv.Resume(kv.DefaultLimits(), openDurable(t, name)); !errors.Is(err, kv.ErrDamaged) {
+		t.Errorf("Resume returns %v, want ErrDamaged", err)
+	}
+}
+
 func TestLargeStoreResumesWithoutReadingItsKeys(t *testing.T) {
 	testsize.Slow(t)
 	const keys = 5000
