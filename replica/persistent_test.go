@@ -93,3 +93,25 @@ func TestFailedStorageDoesNotHideAFailedSync(t *testing.T) {
 		}
 	}
 }
+
+// A leader's snapshot at the state's own index is not restored, and replaces the entry that would have confirmed the state.
+func TestSkippedRestoreComparesTheStateWithTheSnapshot(t *testing.T) {
+	state := position{core.EntryID{Term: 2, Index: 9}, Anchor{Cluster: 7, Digest: 5}}
+	for name, c := range map[string]struct {
+		snapshot core.Snapshot
+		want     error
+	}{
+		"the same entry":   {core.Snapshot{EntryID: state.EntryID, Digest: 5}, nil},
+		"an earlier entry": {core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 8}, Digest: 4}, nil},
+		"another term":     {core.Snapshot{EntryID: core.EntryID{Term: 3, Index: 9}, Digest: 5}, ErrForeignState},
+		"other commands":   {core.Snapshot{EntryID: state.EntryID, Digest: 6}, ErrForeignState},
+	} {
+		task := Task{Kind: TaskRestore, Index: c.snapshot.Index, Snapshot: c.snapshot, stage: taskHanded, fatalErr: new(error),
+			persistence: &persistence{on: true, ahead: state}}
+		task.Run(new(batchRecorder))
+
+		if !task.Skipped() || !errors.Is(task.Err(), c.want) {
+			t.Errorf("%s: skipped: %v, with the error %v, want %v", name, task.Skipped(), task.Err(), c.want)
+		}
+	}
+}

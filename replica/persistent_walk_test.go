@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -109,6 +110,26 @@ func (m *storedLedger) checkStart() {
 	o := w.options
 	o.Resume(m)
 	(&host{t: w.t, id: n.id, disk: disk}).start(o)
+	m.checkLostState(disk)
+}
+
+// checkLostState checks that a replica refuses to start from a marker if its state is older, or is not Persistent. The
+// marker has no data, so the replica could not make up for the difference.
+func (m *storedLedger) checkLostState(disk *Memory) {
+	marker := disk.Durable().Snapshot
+	if !marker.IsMarker() {
+		return
+	}
+
+	older := core.EntryID{Term: marker.Term, Index: marker.Index - 1}
+	for _, o := range []Options{{}, {Persistent: true}, {Persistent: true, Applied: older}} {
+		n := &host{t: m.walk.t, id: m.host.id, disk: disk}
+		_, err := New(testConfig(n.id), o, disk, n)
+		otherTerm := o.Applied == older && errors.Is(err, ErrForeignState) // the marker's entry may be the first of its term
+		if !errors.Is(err, ErrStateLost) && !otherTerm {
+			m.walk.t.Fatalf("with a marker at %v and a state at %v, New returns %v", marker.EntryID, o.Applied, err)
+		}
+	}
 }
 
 func (m *storedLedger) Sync() error {
