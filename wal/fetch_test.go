@@ -245,6 +245,25 @@ func TestObsoleteSegmentsMayBeMissing(t *testing.T) {
 	all(t, l.log.Trim, l.log.RemoveObsolete)
 }
 
+// The spare bytes include compacted segments that have not left the log yet, because no further segment has begun.
+func TestTrimReturnsTheSpareBytes(t *testing.T) {
+	l := newBacklogLog(t)
+	l.fill(20)
+	at := l.tail
+	l.fill(1)
+	s := core.Snapshot{EntryID: at.EntryID, Digest: at.Digest, Configuration: storagetest.Founding}
+	must(nil, l.log.SaveSnapshot(&s, strings.NewReader("state")))
+	l.append(replica.Write{PublishSet: true, Publish: s, Compact: at.Index})
+	all(t, l.sync)
+
+	before := l.log.Usage()
+	all(t, l.log.Trim)
+	returned := before.SegmentsBytes - l.log.Usage().SegmentsBytes
+	if returned == 0 || returned != before.SpareBytes {
+		t.Errorf("Trim returns %d bytes after a Usage of %+v", returned, before)
+	}
+}
+
 func TestRemovalCanBeLeftToTheHost(t *testing.T) {
 	l := newBacklogLog(t)
 	l.log.options.DefersRemoval = true
