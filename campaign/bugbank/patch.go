@@ -64,8 +64,10 @@ func ParsePatch(text []byte) (*Patch, error) {
 func filePatch(text []byte, file *gitdiff.File) (FilePatch, error) {
 	// Unless the patch has git's header line, gitdiff keeps the prefix of the new name, and drops the old name.
 	f := FilePatch{Name: strings.TrimPrefix(cmp.Or(file.NewName, file.OldName), "b/")}
-	keepsName := regexp.MustCompile(`(?m)^--- (a/)?` + regexp.QuoteMeta(f.Name) + `\s`)
+	keepsName, err := regexp.Compile(`(?m)^--- (a/)?` + regexp.QuoteMeta(f.Name) + `\s`)
 	switch {
+	case err != nil: // the name is not UTF-8
+		return f, fmt.Errorf("%q is not a file of the module", f.Name)
 	case file.IsNew || file.IsDelete || !keepsName.Match(text):
 		return f, fmt.Errorf("it creates, deletes or renames %s; it must change an existing file in place", f.Name)
 	case !fs.ValidPath(f.Name):

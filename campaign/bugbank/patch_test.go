@@ -138,6 +138,7 @@ func TestPatchLikeDiff(t *testing.T) {
 
 func FuzzParsePatch(f *testing.F) {
 	f.Add([]byte("--- a/x.go\n+++ b/x.go\n@@ -2,3 +2,3 @@\n two\n-three\n+THREE\n four\n"))
+	f.Add([]byte("--- 0\n+++ \x9c\n@@ -2,3 +2,3 @@\n \n-\n+\n ")) // a name that is not UTF-8
 	f.Fuzz(func(t *testing.T, text []byte) {
 		p, err := ParsePatch(text)
 		if err != nil {
