@@ -13,7 +13,7 @@ import (
 //	Rule 3  Until then, it begins a snapshot only if it has another reason, such as a request.          justifiesSnapshot
 //
 // A replica resets n when a save succeeds. It also resets n when it finds, after the delay, that it has nothing left to save.
-// The simulated hosts request no snapshot beyond the entries that have been handed over. That reset therefore happens only if a
+// The simulated hosts request no compaction beyond the entries that have been handed over. That reset therefore happens only if a
 // leader's snapshot covers the entries of the failed one, even before that fails. The checker cannot always see it, so it keeps
 // two bounds on n. The latest snapshot is the durable one with the highest index.
 //
@@ -181,7 +181,7 @@ func (s *saveRetry) resetCount() {
 // of the highest snapshot that the replica has, or that waits only for its disk.
 //
 // An urgent request cancels the delay, so rule 2 no longer applies; snapshot_requests.go checks instead that the request is met.
-// But the replica cancels the delay only if it has a snapshot to take:
+// But the checker treats the delay as cancelled only if the replica has a snapshot to take:
 //
 //   - the requested one, if that is beyond submitted, or else
 //   - the retry. A request for data does not hasten that, because the retry only compacts the log, and need not have data.
