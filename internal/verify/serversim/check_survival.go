@@ -31,6 +31,7 @@ func (w *World) checkSurvival() {
 
 	absent := w.minority(w.current().Members())
 	w.Logf("all machines lose power, and %v stay down", absent)
+	w.DisturbAll()() // A check that is still waiting for a machine, such as a stranger's, must learn that it has lost power.
 	var majority, rest engine.Undo
 	for _, n := range w.current().Members() {
 		if slices.Contains(absent, n) {

@@ -144,6 +144,18 @@ func TestGoldenPlan3(t *testing.T) {
 	}
 }
 
+// This run is so short that its last power loss falls within a stranger's handshake. A machine without power cannot hang up.
+func TestLastPowerLossRaisesNoFalseAlarm(t *testing.T) {
+	testsize.FullOnly(t)
+	saved, err := Load("testdata/stranger-at-the-end.json")
+	must(t, err)
+	r, err := Build(t.Context(), t.TempDir(), nil)
+	must(t, err)
+	if run := r.Run(&saved.Plan); run.Property != "" {
+		t.Errorf("the run violates %q:\n%s", run.Property, run.Timeline)
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
