@@ -27,12 +27,16 @@ type frameReader struct {
 	// header. If the number is zero, any frame will do.
 	expected *frame
 
+	// These are copies from the meta; see wasDiscarded.
+	boot, durable uint64
+	phase         phase
+
 	parity []byte // a buffer for frameAt
 }
 
 // newFrameReader returns a reader for the directory that m describes. The caller may advance expected between calls.
 func newFrameReader(m *meta, expected *frame) *frameReader {
-	return &frameReader{life: m.life, block: int(m.block), expected: expected}
+	return &frameReader{life: m.life, block: int(m.block), expected: expected, boot: uint64(m.boot), durable: m.durable, phase: m.phase}
 }
 
 // nothingAt reports whether no repair could find a frame at an offset: either the smallest frame does not fit, or the rest
@@ -85,7 +89,20 @@ func (r *frameReader) headerAt(n uint64, data []byte, at int) (frame, bool) {
 
 // follows reports whether f is the expected frame.
 func (r *frameReader) follows(f *frame) bool {
-	return r.expected.number == 0 || (f.number == r.expected.number && f.before == r.expected.before)
+	return r.expected.number == 0 || (f.number == r.expected.number && f.before == r.expected.before && !r.wasDiscarded(f))
+}
+
+// wasDiscarded reports whether an earlier recovery has dropped f as a torn write. Its remains stay in the file, and the next
+// frame is written over them. If that is torn too, and has the same bytes where f lacks a block, f becomes readable after all.
+// It must not return, because it may truncate entries that the replica has acknowledged or applied since.
+//
+// A recovery records all frames that it keeps as durable, in the same write as its boot number. So a frame of an earlier boot
+// that is not recorded was not kept. That argument has two exceptions:
+//
+//   - In phaseCut, an unfinished recovery has lowered the record, and has not dropped anything yet.
+//   - A recovery may create a segment before it has a boot number. The first frame of a segment is never torn.
+func (r *frameReader) wasDiscarded(f *frame) bool {
+	return f.boot < r.boot && f.number > r.durable && r.phase != phaseCut && f.offset > 0
 }
 
 // contentAt returns the content of the frame whose header is at an offset, or nil if the content is incomplete or

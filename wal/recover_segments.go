@@ -21,8 +21,8 @@ import (
 // writes a copy, and renames that.
 //
 // The invariant, once prepareToAppend has returned, is that every accepted frame is durable and intact, and that no header of
-// a later frame follows the place of the next one. The header of a torn frame may stay at that place, because the next frame
-// overwrites it. The meta (the record in the vote files) and the chosen snapshot are then durable too.
+// a later frame follows the place of the next one. The remains of a torn frame may stay at that place, because no later
+// recovery accepts them (wasDiscarded). The meta (the record in the vote files) and the chosen snapshot are then durable too.
 
 // prepareToAppend makes durable what recovery has read, cuts off the rest, and opens the last segment.
 func (r *recovery) prepareToAppend() error {
