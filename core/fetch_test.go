@@ -211,3 +211,27 @@ func TestInvalidEvictedEntriesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// The leader's quorum needs a peer whose entries it has failed to read once, and its host takes no snapshot.
+func TestStuckLeaderFetchesAgain(t *testing.T) {
+	c := newFetchingCluster(t)
+	leader := c.replicas[c.id]
+	third := c.away%3 + 1
+	c.cut = func(m *Message) bool { return m.From == third || m.To == third }
+	c.propose(c.id, 99)
+	term, last := leader.term, leader.log.lastIndex()
+
+	// The leader expects a snapshot from its host, so it does not step down.
+	fetches := 0
+	for range 3 * leader.noCommitTicksMax() / 40 {
+		c.serve(c.id, func(f Fetch) Fetched {
+			if fetches++; fetches == 1 {
+				return Fetched{Fetch: f}
+			}
+			return c.read(f)
+		})
+	}
+	if leader.log.commitIndex < last || leader.term != term {
+		t.Errorf("after %d fetches, the leader has %+v", fetches, leader.Status())
+	}
+}

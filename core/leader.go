@@ -117,6 +117,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	}
 	r.lead.heartbeatElapsed = saturatingAdd(r.lead.heartbeatElapsed, n)
 	if r.lead.heartbeatElapsed >= r.cfg.HeartbeatTicks {
+		r.retryFetchesIfStuck()
 		r.sendHeartbeats(out)
 	}
 	r.maybeTransferToPreferred(out)

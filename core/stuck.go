@@ -70,6 +70,15 @@ func (r *Raft) shouldYield() bool {
 	return !r.leaderCanCommit(0) && r.othersCanCommit()
 }
 
+// retryFetchesIfStuck lets the next heartbeat fetch entries again that could not be read, if the leader is stuck and has no
+// snapshot to send instead. The host may be unable to take one: its disk may be full, or it has just joined, and knows the members
+// only from an entry that is not committed. If that commit needs the peer, only a successful read can end the wait.
+func (r *Raft) retryFetchesIfStuck() {
+	if r.lead.noCommitTicks >= r.noCommitTicksMax() {
+		r.lead.unsendable = min(r.lead.unsendable, r.snapshot.Index)
+	}
+}
+
 // noteFailedSnapshot is called when a peer has received a whole snapshot, and could not store it.
 //
 // A voter that fails in this way every time would escape shouldYield, because each chunk resets noCommitTicks. So the leader

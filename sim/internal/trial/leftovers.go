@@ -47,7 +47,7 @@ var exemptions = []exemption{
 var leaderExemptions = []exemption{
 	{"it leads", `Raft.role leaderState.termStart leaderState.ticks leaderState.heartbeatElapsed leaderState.preferredTicks
 		leaderState.leaseAfter confirmedReads.round confirmedReads.index`},
-	{"they hold for the rest of its term", "leaderState.leaseVoid leaderState.unsendable"},
+	{"they may hold for the rest of its term", "leaderState.leaseVoid leaderState.unsendable"},
 	{"its log covers a snapshot of which it has received a part, and the next append drops that", "follower.incoming"},
 	{"the calm checks its view of each member", "leaderState.peers"},
 }
