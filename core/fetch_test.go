@@ -212,26 +212,36 @@ func TestInvalidEvictedEntriesAreRefused(t *testing.T) {
 	}
 }
 
-// The leader's quorum needs a peer whose entries it has failed to read once, and its host takes no snapshot.
+// The leader's quorum needs a peer whose entries it fails to read twice. It expects a snapshot from its host, and so does not
+// step down, but none comes. Reads take the place of heartbeats, and must not hold up the retry.
 func TestStuckLeaderFetchesAgain(t *testing.T) {
-	c := newFetchingCluster(t)
-	leader := c.replicas[c.id]
-	third := c.away%3 + 1
-	c.cut = func(m *Message) bool { return m.From == third || m.To == third }
-	c.propose(c.id, 99)
-	term, last := leader.term, leader.log.lastIndex()
+	for _, reads := range []bool{false, true} {
+		c := newFetchingCluster(t)
+		leader := c.replicas[c.id]
+		c.isolate(c.away%3 + 1)
+		c.propose(c.id, 99)
+		term, last := leader.term, leader.log.lastIndex()
 
-	// The leader expects a snapshot from its host, so it does not step down.
-	fetches := 0
-	for range 3 * leader.noCommitTicksMax() / 40 {
-		c.serve(c.id, func(f Fetch) Fetched {
-			if fetches++; fetches == 1 {
-				return Fetched{Fetch: f}
+		fetches := 0
+		for tick := range 3 * leader.noCommitTicksMax() {
+			if reads {
+				c.step(c.id, Input{Kind: InputRead, Tag: 1000 + uint64(tick)})
 			}
-			return c.read(f)
-		})
-	}
-	if leader.log.commitIndex < last || leader.term != term {
-		t.Errorf("after %d fetches, the leader has %+v", fetches, leader.Status())
+			c.run(1)
+			for len(leader.fetches) > 0 {
+				answer := c.read(leader.fetches[0])
+				leader.fetches = leader.fetches[1:]
+				if fetches++; fetches <= 2 {
+					answer.Entries = nil
+				} else if tick < leader.noCommitTicksMax()*3/2 {
+					t.Fatalf("reads: %t: the third fetch comes at tick %d already", reads, tick)
+				}
+				c.step(c.id, Input{Kind: InputFetched, Fetched: answer})
+				c.deliver()
+			}
+		}
+		if leader.log.commitIndex < last || leader.term != term {
+			t.Errorf("reads: %t: after %d fetches, the leader has %+v", reads, fetches, leader.Status())
+		}
 	}
 }

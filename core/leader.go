@@ -115,9 +115,11 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 		r.becomeFollower(out)
 		return
 	}
+	if r.shouldRetryFetches() {
+		r.retryFetches()
+	}
 	r.lead.heartbeatElapsed = saturatingAdd(r.lead.heartbeatElapsed, n)
 	if r.lead.heartbeatElapsed >= r.cfg.HeartbeatTicks {
-		r.retryFetchesIfStuck()
 		r.sendHeartbeats(out)
 	}
 	r.maybeTransferToPreferred(out)
@@ -129,6 +131,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 //	counter            limit                further condition                                action
 //	heartbeatElapsed   HeartbeatTicks       none                                             send heartbeats
 //	noCommitTicks      noCommitTicksMax     only the others can commit (shouldYield)         step down
+//	noCommitTicks      noCommitTicksMax     a fetch has failed (shouldRetryFetches)          allow it again
 //	preferredTicks     preferredWaitTicks   a voter of higher priority is ready to lead,     transfer leadership to it
 //	                                        and no transfer is in progress
 //	untestedTicks      untestedTicksMax     none                                             append a no-op
@@ -141,7 +144,7 @@ func (r *Raft) leaderDeadline(d *deadline) {
 	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
 		d.addTimer(r.lead.noCommitTicks, r.noCommitTicksMax())
 	}
-	if r.shouldYield() {
+	if r.shouldYield() || r.shouldRetryFetches() {
 		d.nextTick()
 	}
 

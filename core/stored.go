@@ -141,7 +141,7 @@ func (r *Raft) LogBytesAfter(i Index) uint64 {
 //
 // It is usually the index before the oldest entry that the core knows. But lead.unsendable, which is otherwise zero, can raise
 // it. If the fetch of entry 650 fails, handleFetched sets that to 650, so that the leader does not try the read again,
-// unless it gets stuck (retryFetchesIfStuck). InputResync sets it to force a snapshot on a peer. It applies only to entries that
+// unless it gets stuck (shouldRetryFetches). InputResync sets it to force a snapshot on a peer. It applies only to entries that
 // are not in memory, so it never exceeds log.base, and adds nothing if there are no runs.
 func (r *Raft) sendableBase() Index {
 	if len(r.stored.runs) == 0 {

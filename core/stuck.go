@@ -38,8 +38,8 @@ package core
 // If instead 4 and 5 responded and all five disks hung, both tallies would fail, and the leader would stay. It would also stay
 // if voter 3 were only catching up, however long that took.
 
-// tickNoCommit advances leaderState.noCommitTicks while an entry is uncommitted. Every commit resets it, and so does
-// noteStoredMore.
+// tickNoCommit advances leaderState.noCommitTicks while an entry is uncommitted. Every commit resets it, and so do
+// noteStoredMore and retryFetches.
 func (r *Raft) tickNoCommit(n uint32) {
 	if r.cfg.yieldsWithoutCommits() && r.log.commitIndex < r.log.lastIndex() {
 		r.lead.noCommitTicks = saturatingAdd(r.lead.noCommitTicks, n)
@@ -70,13 +70,18 @@ func (r *Raft) shouldYield() bool {
 	return !r.leaderCanCommit(0) && r.othersCanCommit()
 }
 
-// retryFetchesIfStuck lets the next heartbeat fetch entries again that could not be read, if the leader is stuck and has no
-// snapshot to send instead. The host may be unable to take one: its disk may be full, or it has just joined, and knows the members
-// only from an entry that is not committed. If that commit needs the peer, only a successful read can end the wait.
-func (r *Raft) retryFetchesIfStuck() {
-	if r.lead.noCommitTicks >= r.noCommitTicksMax() {
-		r.lead.unsendable = min(r.lead.unsendable, r.snapshot.Index)
-	}
+// shouldRetryFetches reports whether the leader is stuck, has failed to read entries for a peer, and has no snapshot to send
+// instead. The host may be unable to take one: its disk may be full, or it has just joined, and knows the members only from an
+// entry that is not committed. If that commit needs the peer, only a successful read can end the wait.
+func (r *Raft) shouldRetryFetches() bool {
+	return r.lead.noCommitTicks >= r.noCommitTicksMax() && r.lead.unsendable > r.snapshot.Index
+}
+
+// retryFetches lets the next heartbeat fetch the entries after the snapshot again. The wait for a commit starts over, so that a
+// failing disk is not read at every tick.
+func (r *Raft) retryFetches() {
+	r.lead.unsendable = r.snapshot.Index
+	r.lead.noCommitTicks = 0
 }
 
 // noteFailedSnapshot is called when a peer has received a whole snapshot, and could not store it.
