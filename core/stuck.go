@@ -70,9 +70,11 @@ func (r *Raft) shouldYield() bool {
 	return !r.leaderCanCommit(0) && r.othersCanCommit()
 }
 
-// shouldRetryFetches reports whether the leader is stuck, has failed to read entries for a peer, and has no snapshot to send
-// instead. The host may be unable to take one: its disk may be full, or it has just joined, and knows the members only from an
+// shouldRetryFetches reports whether the leader is stuck, and has failed to read entries after its latest snapshot for a peer.
+// The host may be unable to take a later one: its disk may be full, or it has just joined, and knows the members only from an
 // entry that is not committed. If that commit needs the peer, only a successful read can end the wait.
+//
+// Earlier entries are not read again, even if that snapshot is a marker or unreadable, because trimBacklog may have given them up.
 func (r *Raft) shouldRetryFetches() bool {
 	return r.lead.noCommitTicks >= r.noCommitTicksMax() && r.lead.unsendable > r.snapshot.Index
 }
