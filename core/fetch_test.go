@@ -231,7 +231,8 @@ func TestStuckLeaderFetchesAgain(t *testing.T) {
 			for len(leader.fetches) > 0 {
 				answer := c.read(leader.fetches[0])
 				leader.fetches = leader.fetches[1:]
-				if fetches++; fetches <= 2 {
+				fetches++
+				if fetches <= 2 {
 					answer.Entries = nil
 				} else if tick < leader.noCommitTicksMax()*3/2 {
 					t.Fatalf("reads: %t: the third fetch comes at tick %d already", reads, tick)
