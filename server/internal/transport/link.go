@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,6 +57,9 @@ type Link struct {
 	leading atomic.Pointer[Conn]
 	// renewals grows with each new connection to or from the peer, which may have dropped messages until then.
 	renewals atomic.Uint64
+
+	// peerConnected signals a connection that the peer has dialed since the current round of dialing began; capacity 1.
+	peerConnected chan struct{}
 
 	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
 	roundTrip atomic.Int64   // nanoseconds
@@ -162,27 +164,6 @@ func (k *Link) connect(ctx context.Context) (*Conn, error) {
 	return nil, err
 }
 
-// dial tries each address at which the peer may be. If none works, it returns the error of the configured one.
-func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure error) {
-	defer k.t.handler.Report(Event{Kind: Tried, Peer: k.id})
-	all := k.t.handler.Addresses(k.id, configured)
-	if i := slices.Index(all, k.worked); i > 0 && configured == k.workedFor {
-		all[0], all[i] = all[i], all[0]
-	}
-	for _, address := range all {
-		c, err := k.t.dial(ctx, k, address)
-		if err == nil {
-			k.worked, k.workedFor = address, configured
-			return c, nil
-		}
-		if address == configured {
-			failure = err
-		}
-	}
-	k.worked = ""
-	return nil, failure
-}
-
 func (k *Link) removed() bool { return k.t.handler.Removed(k.id) }
 
 // closeIfObsolete ends the link of a removed member once its connections are gone.
@@ -260,6 +241,10 @@ func (k *Link) noteAccepted(c *Conn) {
 	k.mu.Lock()
 	k.accepted = c
 	k.mu.Unlock()
+	select {
+	case k.peerConnected <- struct{}{}:
+	default:
+	}
 	k.notify()
 }
 
