@@ -37,11 +37,13 @@ type dialNetwork struct {
 
 	mu        sync.Mutex
 	listening map[string]*peer // nil refuses connections
+	dials     map[string]int   // of each address
+	latency   time.Duration    // of each write by a dialer
 }
 
 // startDialNetwork starts both transports in a synctest bubble. Neither has the other's address yet.
 func startDialNetwork(t *testing.T) *dialNetwork {
-	n := &dialNetwork{first: &dialer{peer: peer{id: 1}}, second: &peer{id: 2}}
+	n := &dialNetwork{first: &dialer{peer: peer{id: 1}}, second: &peer{id: 2}, dials: map[string]int{}}
 	n.listening = map[string]*peer{"first": &n.first.peer}
 	began := time.Now()
 	start := func(p *peer, handler Handler) {
@@ -62,9 +64,18 @@ func (n *dialNetwork) set(address string, p *peer) {
 	n.listening[address] = p
 }
 
+// forget makes an address silent.
+func (n *dialNetwork) forget(address string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.listening, address)
+}
+
 func (n *dialNetwork) dial(ctx context.Context, address string) (net.Conn, error) {
 	n.mu.Lock()
 	p, answers := n.listening[address]
+	latency := n.latency
+	n.dials[address]++
 	n.mu.Unlock()
 	switch {
 	case !answers:
@@ -75,7 +86,31 @@ func (n *dialNetwork) dial(ctx context.Context, address string) (net.Conn, error
 	}
 	here, there := net.Pipe()
 	p.inbound <- there
-	return here, nil
+	return delayedConn{here, latency}, nil
+}
+
+func (n *dialNetwork) setLatency(latency time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.latency = latency
+}
+
+func (n *dialNetwork) dialsOf(address string) int {
+	synctest.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.dials[address]
+}
+
+// delayedConn waits before each write.
+type delayedConn struct {
+	net.Conn
+	latency time.Duration
+}
+
+func (c delayedConn) Write(b []byte) (int, error) {
+	time.Sleep(c.latency)
+	return c.Conn.Write(b)
 }
 
 // configure gives replica 1 an address of replica 2.
@@ -88,12 +123,6 @@ func (n *dialNetwork) configure(address string) {
 func (n *dialNetwork) startSecond(address string) {
 	n.set(address, n.second)
 	n.second.SetAddresses([]core.Member{{ID: 1, Address: "first"}})
-	synctest.Wait()
-}
-
-// reconnectSecond has replica 2 replace its connection to replica 1.
-func (n *dialNetwork) reconnectSecond() {
-	_ = n.second.Link(1).Conn().Close()
 	synctest.Wait()
 }
 
@@ -116,7 +145,9 @@ func TestRestartedPeerDoesNotWaitForItsFormerAddresses(t *testing.T) {
 			n := startDialNetwork(t)
 			n.set("second", nil)
 			n.configure("second")
+			time.Sleep(3 * RedialUnreachableMax / 2)
 			n.startSecond("second")
+			time.Sleep(RedialUnreachableMax)
 			n.requireDialed(t)
 		})
 	})
@@ -125,33 +156,91 @@ func TestRestartedPeerDoesNotWaitForItsFormerAddresses(t *testing.T) {
 			n := startDialNetwork(t)
 			n.configure("second")
 			n.startSecond("second")
-			time.Sleep(handshakeTimeout)
-			n.requireDialed(t)
-		})
-	})
-	t.Run("its address refuses once more", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			n := startDialNetwork(t)
-			n.set("second", nil)
-			n.configure("second")
-			n.startSecond("elsewhere")
-			n.set("second", n.second)
-			n.reconnectSecond()
+			time.Sleep(handshakeTimeout + RedialUnreachableMax)
 			n.requireDialed(t)
 		})
 	})
 }
 
-func TestConnectionsOfThePeerDoNotDelayItsAlternativeAddresses(t *testing.T) {
+func TestPeerThatRestartsTwiceAtAnAlternativeAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startDialNetwork(t)
+		n.set("second", nil)
+		n.startSecond("alternative 1")
+		n.configure("second")
+		n.requireDialed(t)
+
+		n.forget("second")
+		for restart := range 2 {
+			n.set("alternative 1", nil)
+			_ = n.first.Link(2).Conn().Close()
+			synctest.Wait()
+			n.set("alternative 1", n.second)
+			time.Sleep(RedialUnreachableMax)
+			synctest.Wait()
+			if n.first.Link(2).Conn() == nil {
+				t.Fatalf("after restart %d, replica 1 has not dialed the address that has last worked", restart+1)
+			}
+		}
+	})
+}
+
+func TestRetriesDoNotDelayTheAlternativeAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startDialNetwork(t)
+		n.set("second", nil)
 		n.configure("second")
 		n.startSecond("alternative 2")
-		for range 2 * handshakeTimeout / time.Second {
-			n.reconnectSecond()
-			time.Sleep(time.Second)
-		}
+		time.Sleep(handshakeTimeout)
 		n.requireDialed(t)
+
+		before := n.dialsOf("second")
+		time.Sleep(time.Minute)
+		if more := n.dialsOf("second") - before; more != 0 {
+			t.Errorf("the former address was dialed %d times after the round", more)
+		}
+	})
+}
+
+// Otherwise the next round would open a second connection.
+func TestRoundWaitsForTheHandshakeOfARetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startDialNetwork(t)
+		n.set("second", nil)
+		n.set("alternative 2", nil)
+		n.configure("second")
+		time.Sleep(handshakeTimeout - 3*RedialUnreachableMax/2)
+		n.setLatency(RedialUnreachableMax)
+		n.set("second", n.second)
+		time.Sleep(time.Minute)
+		n.requireDialed(t)
+	})
+}
+
+// A replica logs each connection that it refuses, so the retries must not reach it four times a second.
+func TestAddressOfAnotherReplicaIsNotRetriedInARound(t *testing.T) {
+	t.Run("it is there first", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := startDialNetwork(t)
+			n.set("second", &n.first.peer)
+			n.configure("second")
+			time.Sleep(handshakeTimeout)
+			if dials := n.dialsOf("second"); dials != 1 {
+				t.Errorf("the address was dialed %d times, want 1", dials)
+			}
+		})
+	})
+	t.Run("it starts during the round", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := startDialNetwork(t)
+			n.set("second", nil)
+			n.configure("second")
+			n.set("second", &n.first.peer)
+			time.Sleep(handshakeTimeout)
+			if dials := n.dialsOf("second"); dials != 2 {
+				t.Errorf("the address was dialed %d times, want 2", dials)
+			}
+		})
 	})
 }
 

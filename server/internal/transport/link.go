@@ -58,9 +58,6 @@ type Link struct {
 	// renewals grows with each new connection to or from the peer, which may have dropped messages until then.
 	renewals atomic.Uint64
 
-	// peerConnected signals a connection that the peer has dialed since the current round of dialing began; capacity 1.
-	peerConnected chan struct{}
-
 	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
 	roundTrip atomic.Int64   // nanoseconds
 	distance  atomic.Int64   // the shortest of trips
@@ -241,10 +238,6 @@ func (k *Link) noteAccepted(c *Conn) {
 	k.mu.Lock()
 	k.accepted = c
 	k.mu.Unlock()
-	select {
-	case k.peerConnected <- struct{}{}:
-	default:
-	}
 	k.notify()
 }
 

@@ -165,7 +165,7 @@ func (t *Transport) Link(id core.ReplicaID) *Link {
 func (t *Transport) link(id core.ReplicaID) *Link {
 	k := t.links[id]
 	if k == nil {
-		k = &Link{t: t, id: id, wake: make(chan struct{}, 1), peerConnected: make(chan struct{}, 1), state: LinkIdle}
+		k = &Link{t: t, id: id, wake: make(chan struct{}, 1), state: LinkIdle}
 		ctx, stop := context.WithCancel(t.context)
 		t.links[id], k.stop = k, stop
 		t.running.Go(func() { k.run(ctx) })
