@@ -44,8 +44,9 @@ func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure er
 		}
 	}
 
+	// The round waits for the retry, so that the next round does not open a second connection.
 	if retried != nil {
-		endRound() // a handshake that has begun continues
+		endRound()
 		if c := <-retried; c != nil {
 			k.worked, k.workedFor = all[0], configured
 			return c, nil
@@ -55,8 +56,8 @@ func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure er
 	return nil, failure
 }
 
-// redial dials an address every RedialUnreachableMax while no replica answers there. It returns nil if the handshake fails, or
-// if ctx ends first.
+// redial dials an address every RedialUnreachableMax while it is unreachable. It returns nil once ctx has ended, or a handshake
+// is refused or times out. An exchange of hellos that has begun outlasts ctx, and may still return a connection.
 func (k *Link) redial(ctx context.Context, address string) *Conn {
 	for {
 		select {

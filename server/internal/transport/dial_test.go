@@ -195,6 +195,9 @@ func TestRetriesDoNotDelayTheAlternativeAddresses(t *testing.T) {
 		n.requireDialed(t)
 
 		before := n.dialsOf("second")
+		if most := 1 + int(handshakeTimeout/RedialUnreachableMax); before > most {
+			t.Errorf("the former address was dialed %d times in the round, want at most %d", before, most)
+		}
 		time.Sleep(time.Minute)
 		if more := n.dialsOf("second") - before; more != 0 {
 			t.Errorf("the former address was dialed %d times after the round", more)
@@ -202,7 +205,6 @@ func TestRetriesDoNotDelayTheAlternativeAddresses(t *testing.T) {
 	})
 }
 
-// Otherwise the next round would open a second connection.
 func TestRoundWaitsForTheHandshakeOfARetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startDialNetwork(t)
