@@ -140,11 +140,13 @@ func (o *operation) remedy(name *groupName) {
 }
 
 // rebuildMember replaces a lost member. Its address in the membership stands for whichever host has that now, so a wiped
-// host that has left the address is drained by its ID, as the manual says.
+// host that has left the address is drained by its ID, as the manual says. A host that has kept its disk is named by its
+// present address, if another has taken the former one.
 func (f *fleet) rebuildMember(ctx context.Context, h *host, g *group, member core.Member, target *node) error {
 	hosts := f.listedHosts(ctx, h, g)
 	isThere := func(at multiraft.HostInfo) bool { return samePeer(at.Address, member.Address) }
-	if f.isReused(g, member) || !slices.ContainsFunc(hosts, isThere) {
+	reused := f.isReused(g, member)
+	if reused || !slices.ContainsFunc(hosts, isThere) {
 		wiped, err := f.wipedHosts(ctx, hosts)
 		if err != nil {
 			return err
@@ -153,6 +155,9 @@ func (f *fleet) rebuildMember(ctx context.Context, h *host, g *group, member cor
 			h.p.Damage.Note(damage.Drained)
 			return h.DrainHost(ctx, wiped[0].ID, target.Address())
 		}
+	}
+	if reused && target == f.nodeAt(member.Address) {
+		return f.move(ctx, h, g.name, target.Address(), target.Address())
 	}
 	return f.move(ctx, h, g.name, member.Address, target.Address())
 }

@@ -146,8 +146,20 @@ func TestGoldenPlan3(t *testing.T) {
 
 // This run is so short that its last power loss falls within a stranger's handshake. A machine without power cannot hang up.
 func TestLastPowerLossRaisesNoFalseAlarm(t *testing.T) {
+	requirePass(t, "testdata/stranger-at-the-end.json")
+}
+
+// A host moves and is rolled back, so the membership keeps its former address, which another host then takes. Move would act on
+// that other host, and the operator must give the present address.
+func TestOperatorRebuildsAMovedHostAtItsPresentAddress(t *testing.T) {
+	requirePass(t, "testdata/rolled-back-at-a-new-address.json")
+}
+
+// requirePass runs a saved plan, which must violate no property.
+func requirePass(t *testing.T, file string) {
+	t.Helper()
 	testsize.FullOnly(t)
-	saved, err := Load("testdata/stranger-at-the-end.json")
+	saved, err := Load(file)
 	must(t, err)
 	r, err := Build(t.Context(), t.TempDir(), nil)
 	must(t, err)
