@@ -140,8 +140,8 @@ func (o *operation) remedy(name *groupName) {
 }
 
 // rebuildMember replaces a lost member. Its address in the membership stands for whichever host has that now, so a wiped
-// host that has left the address is drained by its ID, as the manual says. A host that has kept its disk is named by its
-// present address, if another has taken the former one.
+// host that has left the address is drained by its ID, as the manual says. A rebuild in place uses the host's present
+// address if another host has taken its former one.
 func (f *fleet) rebuildMember(ctx context.Context, h *host, g *group, member core.Member, target *node) error {
 	hosts := f.listedHosts(ctx, h, g)
 	isThere := func(at multiraft.HostInfo) bool { return samePeer(at.Address, member.Address) }
@@ -157,6 +157,7 @@ func (f *fleet) rebuildMember(ctx context.Context, h *host, g *group, member cor
 		}
 	}
 	if reused && target == f.nodeAt(member.Address) {
+		f.Logf("operator: the address of replica %d of %v is reused, so its host is named by the present one", member.ID, g)
 		return f.move(ctx, h, g.name, target.Address(), target.Address())
 	}
 	return f.move(ctx, h, g.name, member.Address, target.Address())

@@ -146,26 +146,37 @@ func TestGoldenPlan3(t *testing.T) {
 
 // This run is so short that its last power loss falls within a stranger's handshake. A machine without power cannot hang up.
 func TestLastPowerLossRaisesNoFalseAlarm(t *testing.T) {
-	requirePass(t, "testdata/stranger-at-the-end.json")
-}
-
-// A host moves and is rolled back, so the membership keeps its former address, which another host then takes. Move would act on
-// that other host, and the operator must give the present address.
-func TestOperatorRebuildsAMovedHostAtItsPresentAddress(t *testing.T) {
-	requirePass(t, "testdata/rolled-back-at-a-new-address.json")
-}
-
-// requirePass runs a saved plan, which must violate no property.
-func requirePass(t *testing.T, file string) {
-	t.Helper()
 	testsize.FullOnly(t)
-	saved, err := Load(file)
+	saved, err := Load("testdata/stranger-at-the-end.json")
 	must(t, err)
 	r, err := Build(t.Context(), t.TempDir(), nil)
 	must(t, err)
 	if run := r.Run(&saved.Plan); run.Property != "" {
 		t.Errorf("the run violates %q:\n%s", run.Property, run.Timeline)
 	}
+}
+
+// A host moves and is rolled back, so the membership keeps its former address, which another host then takes. Given that address,
+// Move would act on the other host, so the operator must give the present one. About one seed in fifteen gets that far.
+func TestOperatorRebuildsAMovedHostAtItsPresentAddress(t *testing.T) {
+	testsize.FullOnly(t)
+	saved, err := Load("testdata/rolled-back-at-a-new-address.json")
+	must(t, err)
+	r, err := Build(t.Context(), t.TempDir(), nil)
+	must(t, err)
+
+	for seed := range uint64(300) {
+		p := saved.Plan
+		p.Seed = seed
+		run := r.Run(&p)
+		if run.Property != "" {
+			t.Fatalf("seed %d violates %q:\n%s", seed, run.Property, run.Timeline)
+		}
+		if bytes.Contains(run.Timeline, []byte("is reused, so its host is named by the present one")) {
+			return
+		}
+	}
+	t.Error("no seed has made the operator rebuild a replica whose address is reused")
 }
 
 func must(t *testing.T, err error) {
