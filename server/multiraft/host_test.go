@@ -225,6 +225,22 @@ func TestStoppedReplicaStaysStopped(t *testing.T) {
 	})
 }
 
+// The membership keeps the former address of a replica that does not run. A Move or a Drain of that address would act on the
+// next host that takes it.
+func TestLeaderReportsAMissingMemberAtItsPresentAddress(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		name, a, b := w.create(1, 0, 1, 2)[0], w.nodes[0], w.nodes[1]
+		w.lead(b, name)
+		w.must(a.Stop(w.ctx(), name))
+		a.relocate("new:1")
+		w.reports(b, name, problemMemberDown)
+
+		if got := b.Status(w.ctx()).Attention[0].Detail; !strings.HasPrefix(got, "replica 1 at new:1: ") {
+			w.Errorf("the leader reports %q, want replica 1 at new:1", got)
+		}
+	})
+}
+
 func TestOneGroupHarmsNoOther(t *testing.T) {
 	testsize.Slow(t)
 	simulate(t, 3, func(w *world) {

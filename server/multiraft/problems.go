@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
@@ -47,7 +46,7 @@ const rescueAdvice = "Stop the remaining replicas, call server.Rescue on the one
 	"none remains, call ReplaceGroup, which discards the writes since its backup"
 
 // problem returns the most serious problem of a replica.
-func (g *group) problem(ctx context.Context) (kind, detail string) {
+func (g *group) problem(ctx context.Context, env *environment) (kind, detail string) {
 	if err := g.failure(); err != nil {
 		return problemFailed, fmt.Sprintf("%v; remove the cause and call Resume, or %s", err, rebuildAdvice)
 	}
@@ -82,17 +81,21 @@ func (g *group) problem(ctx context.Context) (kind, detail string) {
 		return problemDegraded, "the replica has lost entries, and counts towards no commit until the leader has " +
 			"resent them"
 	case st.Role == core.RoleLeader:
-		return g.memberProblem(&st)
+		return g.memberProblem(&st, env)
 	}
 	return "", ""
 }
 
-// memberProblem returns what a leader finds wrong with the other members.
-func (g *group) memberProblem(st *server.Status) (kind, detail string) {
+// memberProblem returns what a leader finds wrong with the other members. It gives the present addresses of their hosts, which
+// Move and Drain need. The membership may still have a former address, which another host may have taken.
+func (g *group) memberProblem(st *server.Status, env *environment) (kind, detail string) {
+	addressOf := func(id core.ReplicaID) string {
+		return env.catalog.HostOf(env.incarnationOf(g.run), st.Configuration.Member(id)).Address
+	}
 	for _, k := range st.Links {
 		if k.State != server.LinkConnected {
 			return problemMemberDown, fmt.Sprintf("replica %d at %s: %s; if it does not return, Move it or Drain its "+
-				"host", k.Peer, k.Address, cmp.Or(k.Refused, "connecting"))
+				"host", k.Peer, addressOf(k.Peer), cmp.Or(k.Refused, "connecting"))
 		}
 	}
 
@@ -101,7 +104,7 @@ func (g *group) memberProblem(st *server.Status) (kind, detail string) {
 		if st.Configuration.Votes(f.Replica) && f.Match < overdue {
 			return problemDegraded, fmt.Sprintf("replica %d at %s has stored %d of %d committed entries, and is "+
 				"seconds behind. Check that host's Status and disk; if it does not catch up, Drain it", f.Replica,
-				addrs.Peer(st.Configuration.Member(f.Replica).Address), f.Match, st.Commit)
+				addressOf(f.Replica), f.Match, st.Commit)
 		}
 	}
 

@@ -133,7 +133,7 @@ func (h *Host) Status(ctx context.Context) Status {
 	var mu sync.Mutex
 	replicas := slices.DeleteFunc(h.table.all(), func(g group) bool { return !g.HasReplica() })
 	tasks.Each(replicas, GroupsMax, func(g group) {
-		kind, detail := g.problem(ctx)
+		kind, detail := g.problem(ctx, h.environment)
 		if now := h.table.group(g.name); !now.HasReplica() || now.isLeaving() {
 			kind = ""
 		}
