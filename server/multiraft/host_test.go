@@ -231,13 +231,18 @@ func TestLeaderReportsAMissingMemberAtItsPresentAddress(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		name, a, b := w.create(1, 0, 1, 2)[0], w.nodes[0], w.nodes[1]
 		w.lead(b, name)
-		w.must(a.Stop(w.ctx(), name))
-		a.relocate("new:1")
-		w.reports(b, name, problemMemberDown)
-
-		if got := b.Status(w.ctx()).Attention[0].Detail; !strings.HasPrefix(got, "replica 1 at new:1: ") {
-			w.Errorf("the leader reports %q, want replica 1 at new:1", got)
+		expect := func(prefix string) {
+			w.Helper()
+			w.reports(b, name, problemMemberDown)
+			if got := b.Status(w.ctx()).Attention[0].Detail; !strings.HasPrefix(got, prefix) {
+				w.Errorf("the leader reports %q, want the prefix %q", got, prefix)
+			}
 		}
+
+		w.must(a.Stop(w.ctx(), name))
+		expect("replica 1 at host0:1: ")
+		a.relocate("new:1")
+		expect("replica 1 at new:1 (the membership has host0:1): ")
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 )
 
@@ -86,16 +87,12 @@ func (g *group) problem(ctx context.Context, env *environment) (kind, detail str
 	return "", ""
 }
 
-// memberProblem returns what a leader finds wrong with the other members. It gives the present addresses of their hosts, which
-// Move and Drain need. The membership may still have a former address, which another host may have taken.
+// memberProblem returns what a leader finds wrong with the other members.
 func (g *group) memberProblem(st *server.Status, env *environment) (kind, detail string) {
-	addressOf := func(id core.ReplicaID) string {
-		return env.catalog.HostOf(env.incarnationOf(g.run), st.Configuration.Member(id)).Address
-	}
 	for _, k := range st.Links {
 		if k.State != server.LinkConnected {
 			return problemMemberDown, fmt.Sprintf("replica %d at %s: %s; if it does not return, Move it or Drain its "+
-				"host", k.Peer, addressOf(k.Peer), cmp.Or(k.Refused, "connecting"))
+				"host", k.Peer, env.whereIs(g.run, k), cmp.Or(k.Refused, "connecting"))
 		}
 	}
 
@@ -104,7 +101,7 @@ func (g *group) memberProblem(st *server.Status, env *environment) (kind, detail
 		if st.Configuration.Votes(f.Replica) && f.Match < overdue {
 			return problemDegraded, fmt.Sprintf("replica %d at %s has stored %d of %d committed entries, and is "+
 				"seconds behind. Check that host's Status and disk; if it does not catch up, Drain it", f.Replica,
-				addressOf(f.Replica), f.Match, st.Commit)
+				addrs.Peer(st.Configuration.Member(f.Replica).Address), f.Match, st.Commit)
 		}
 	}
 
@@ -112,6 +109,16 @@ func (g *group) memberProblem(st *server.Status, env *environment) (kind, detail
 		return problemDegraded, fmt.Sprintf("the restore is still adding voters on %q; check their Status", g.Grow)
 	}
 	return "", ""
+}
+
+// whereIs describes the address of a link's peer. If its host has announced another one, Move and Drain need that, because a
+// different host may have taken the link's.
+func (env *environment) whereIs(r *run, k server.LinkStatus) string {
+	host := env.catalog.HostOf(env.incarnationOf(r), core.Member{ID: k.Peer, Address: k.Address})
+	if host.Address == k.Address {
+		return k.Address
+	}
+	return fmt.Sprintf("%s (the membership has %s)", host.Address, k.Address)
 }
 
 // otherProblems returns the problems that no replica can report.

@@ -157,6 +157,7 @@ func (f *fleet) rebuildMember(ctx context.Context, h *host, g *group, member cor
 		}
 	}
 	if reused && target == f.nodeAt(member.Address) {
+		// A test of package worker looks for this line.
 		f.Logf("operator: the address of replica %d of %v is reused, so its host is named by the present one", member.ID, g)
 		return f.move(ctx, h, g.name, target.Address(), target.Address())
 	}
