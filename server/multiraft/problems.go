@@ -111,8 +111,8 @@ func (g *group) memberProblem(st *server.Status, env *environment) (kind, detail
 	return "", ""
 }
 
-// whereIs describes the address of a link's peer. If its host has announced another one, Move and Drain need that, because a
-// different host may have taken the link's.
+// whereIs returns the address of a link's peer. If the peer's host has moved, it gives the present address first. Move and Drain
+// need that one, because another host may have taken the address in the membership.
 func (env *environment) whereIs(r *run, k server.LinkStatus) string {
 	host := env.catalog.HostOf(env.incarnationOf(r), core.Member{ID: k.Peer, Address: k.Address})
 	if host.Address == k.Address {
