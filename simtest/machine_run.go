@@ -109,7 +109,7 @@ func (m *machineTest) runSeeds(t *testing.T, body func(t *testing.T, seed uint64
 	limited := m.timeLimited()
 	end := sync.OnceValue(func() time.Time { return time.Now().Add(m.times.seeds) })
 	m.each(t, func(t *testing.T, seed uint64) {
-		timeIsUp := !time.Now().Before(end())
+		timeIsUp := time.Until(end()) <= 0
 		if limited && timeIsUp && seed-m.seeds.first >= seedsMin {
 			late.Add(1)
 			t.SkipNow() // logSeedsLeft gives the reason once.
