@@ -94,7 +94,7 @@ func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
 		t.Skip("the archives are only in a clone of the repository")
 	}
 	archives, err := filepath.Glob(filepath.Join(archivesDir, "*.zip"))
-	if err != nil || len(archives) < 9 {
+	if err != nil || len(archives) < 10 {
 		t.Fatalf("%s has only the archives %v (%v)", archivesDir, archives, err)
 	}
 	slices.SortFunc(archives, func(a, b string) int { return compareReleases(releaseOf(a), releaseOf(b)) })
