@@ -40,7 +40,8 @@ type Config[M replica.StateMachine] struct {
 	// listed only joins. Founders can stay set, and can be set for an existing cluster: it founds nothing while any of
 	// those nodes has its directory. So keep it equal to the names of current members when you replace them.
 	//
-	// A single name has no witness, and so means Bootstrap at that node, with its risks.
+	// List three. A single founder has no witness, so it founds a cluster whenever its directory is empty, every node in Join
+	// answers that it has no cluster, and no member contacts it for a second. That suits only a cluster of one node.
 	Founders []string
 	// Join lists peer addresses at which the node looks for the founders, or for members that can admit it. It may include the
 	// node's own. With Founders, one address is enough, such as that of any founder or of a load balancer, and addresses
@@ -54,16 +55,11 @@ type Config[M replica.StateMachine] struct {
 	// first.Cluster and first.Address, with server.Restore, server.Import or the Import of adapter/hashicorp.
 	//
 	// Set it only on the first of the Founders. That node then starts as the only voter, and serves once a second founder
-	// votes. Nothing is founded while another founder has Import too, because their states may differ. For the same reason, a
-	// node with Import and Bootstrap founds nothing while another one in Join has Bootstrap.
+	// votes. Nothing is founded while another founder has Import too, because their states may differ.
 	Import func(first server.Config) error
-	// Bootstrap lets a node that has never had a replica found a cluster. It does so only if every node in Join answers
-	// that it has no cluster, and no member contacts it for a second after it has reached itself at its address. Otherwise
-	// it joins. Of several such nodes that list each other, the one with the lowest name founds the cluster.
-	//
-	// Deprecated: Use Founders. Bootstrap takes silence for permission, so it founds a second cluster unless Join has a
-	// fixed address of every node. The node logs a warning at each start.
-	Bootstrap bool
+
+	// soleFounder is set if Founders had only this node's name. complete empties a list of one name; see sole_founder.go.
+	soleFounder bool
 }
 
 // complete validates c, and fills in its defaults.
@@ -94,7 +90,7 @@ func (c *Config[M]) complete() error {
 	c.Join = slices.Clone(c.Join)
 	c.Founders = slices.Clone(c.Founders)
 	if len(c.Founders) == 1 {
-		c.Bootstrap = c.Founders[0] == c.Name
+		c.soleFounder = c.Founders[0] == c.Name
 		c.Founders = nil
 	}
 	return nil
@@ -111,8 +107,6 @@ func (c *Config[M]) checkFounding() error {
 	switch {
 	case len(c.ClusterName) > clusterNameBytesMax || !utf8.ValidString(c.ClusterName):
 		return fmt.Errorf("named: ClusterName must be UTF-8 of at most %d bytes", clusterNameBytesMax)
-	case len(c.Founders) > 0 && c.Bootstrap:
-		return errors.New("named: Founders replaces Bootstrap, so leave Bootstrap unset")
 	case len(c.Founders) > foundersMax:
 		return fmt.Errorf("named: Founders has %d names, but may have only %d; further nodes can join", len(c.Founders), foundersMax)
 	}
@@ -134,7 +128,7 @@ func (c *Config[M]) isFounder(name string) bool { return slices.Contains(c.Found
 
 // seeksCluster reports whether a new node can become a member without a call of Add.
 func (c *Config[M]) seeksCluster() bool {
-	return c.Bootstrap || c.isFounder(c.Name) || len(c.Join) > 0 || c.Discover != nil
+	return c.soleFounder || c.isFounder(c.Name) || len(c.Join) > 0 || c.Discover != nil
 }
 
 // replica returns the settings of a replica, without its state machine.

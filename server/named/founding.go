@@ -147,7 +147,7 @@ func (n *Node[M]) maybeFound(self *message, r *round) {
 
 	for _, a := range r.answers {
 		if a.Founder || a.Name == self.Name {
-			n.awaitFounders([]string{a.Name}, fmt.Errorf("%q at %q may found a cluster too, because it has Bootstrap or "+
+			n.awaitFounders([]string{a.Name}, fmt.Errorf("%q at %q may found a cluster too, because it is a sole founder or has "+
 				"this node's name; change its settings", a.Name, peerAddress(a.Address)))
 			return
 		}
@@ -276,7 +276,7 @@ func (n *Node[M]) awaitingFirstFounder(self *message, r *round) error {
 	return fmt.Errorf("it waits for the first founder %q to found the cluster", name)
 }
 
-// found starts the first replica of a new cluster, and stops the node if that fails. f is nil for Bootstrap.
+// found starts the first replica of a new cluster, and stops the node if that fails. f is nil for a sole founder.
 func (n *Node[M]) found(f *founding) {
 	err := n.withTurn(n.ctx, func() error {
 		if n.knowsCluster() { // a member has come first
@@ -311,7 +311,7 @@ func (n *Node[M]) found(f *founding) {
 			n.config.Server.Logger.Warn("no founder has a cluster, so this node founds a new one", "name", n.config.Name,
 				"voters", max(len(c.Founding), 1))
 		}
-		n.bootstrap.founded.Store(f == nil)
+		n.sole.founded.Store(f == nil)
 		return n.startReplica(first, c)
 	})
 	if err != nil && n.ctx.Err() == nil {

@@ -171,7 +171,7 @@ func TestFoundersWaitForEachOther(t *testing.T) {
 				t.Errorf("the first founder has logged:\n%s", text)
 			}
 			if strings.Contains(logged.String(), "may found a second cluster") {
-				t.Error("the first founder has warned of Bootstrap")
+				t.Error("the first founder has warned that it is a sole founder")
 			}
 		})
 	}
@@ -183,10 +183,7 @@ func TestFoundingWaitsForEqualSettings(t *testing.T) {
 		"another order": func(c *Config[*register]) { c.Founders = []string{"b", "a", "c"} },
 		"has Import":    func(c *Config[*register]) { c.Import = importValue("b's") },
 		"ClusterName":   func(c *Config[*register]) { c.ClusterName = "staging" },
-		"has Bootstrap": func(c *Config[*register]) {
-			c.Founders = nil
-			c.Bootstrap = true
-		},
+		"sole founder":  func(c *Config[*register]) { c.Founders = []string{"b"} },
 		"hashicorp/raft": func(c *Config[*register]) {
 			check(t, os.WriteFile(filepath.Join(c.Server.Dir, "raft.db"), nil, 0o600))
 		},
@@ -485,32 +482,31 @@ func TestNodeJoinsNeitherOfTwoClusters(t *testing.T) {
 	check(t, c.Await(patience(t)))
 }
 
-func TestBootstrapWithOneSeed(t *testing.T) {
+func TestSoleFoundersWithOneSeed(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t)
 	var logged syncBuffer
 	var configs []Config[*register]
 	for _, name := range []string{"alpha", "beta", "seed"} {
 		c := w.config(name, name, t.TempDir())
-		c.Bootstrap = true
+		c.Founders = []string{name}
 		c.Join = []string{"seed:1"}
 		c.Server.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 		configs = append(configs, c)
 	}
 	wantValue(t, "", start(t, configs[0]), start(t, configs[1]), start(t, configs[2]))
-	if got := strings.Count(logged.String(), "give all nodes the same Founders"); got != 3 {
-		t.Errorf("%d nodes have warned of Bootstrap:\n%s", got, logged.String())
+	for _, c := range configs {
+		awaitLog(t, &logged, `at best three" name=`+c.Name)
 	}
 }
 
-func TestSecondClusterOfBootstrapStops(t *testing.T) {
+func TestSecondClusterOfASoleFounderStops(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t)
 	a, b, c := w.cluster("a:1")
 	w.stop(a, b, c)
 
-	a.config.Founders = nil
-	a.config.Bootstrap = true
+	a.config.Founders = []string{"a"}
 	a = w.restart(a, "a", t.TempDir())
 	submit(t, a, "lost")
 	b, c = w.restart(b, "b", b.config.Server.Dir), w.restart(c, "c", c.config.Server.Dir)

@@ -112,7 +112,7 @@ func (n *Node[M]) answerAsk(ctx context.Context, asker *message) *message {
 	}
 	answer.Awaits = n.awaitedFounders()
 	n.meet(asker)
-	n.bootstrap.noteAsker(asker)
+	n.sole.noteAsker(asker)
 	return answer
 }
 

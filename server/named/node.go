@@ -53,7 +53,7 @@ type Node[M replica.StateMachine] struct {
 	warnOfStranger sync.Once // see serve
 
 	addresses  addressBook
-	bootstrap  bootstrapState
+	sole       soleFounding
 	leadership leadershipFeed
 
 	mu        sync.Mutex
@@ -93,7 +93,6 @@ func Start[M replica.StateMachine](c Config[M]) (_ *Node[M], err error) {
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	n.warnOfBootstrap()
 
 	go n.accept()
 	go n.run(lock)

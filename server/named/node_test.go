@@ -53,7 +53,7 @@ func start(t *testing.T, c Config[*register]) *Node[*register] {
 
 func bootstrap(t *testing.T, c Config[*register]) *Node[*register] {
 	t.Helper()
-	c.Bootstrap = true
+	c.Founders = []string{c.Name}
 	n := start(t, c)
 	check(t, n.Await(patience(t)))
 	return n
@@ -160,6 +160,15 @@ func (b *syncBuffer) String() string {
 	return b.text.String()
 }
 
+func awaitLog(t *testing.T, logged *syncBuffer, want string) {
+	t.Helper()
+	for ctx := patience(t); !strings.Contains(logged.String(), want); {
+		if !sleep(ctx, retryMin) {
+			t.Fatalf("the log lacks %q:\n%s", want, logged.String())
+		}
+	}
+}
+
 // A new replica knows no member until the leader reaches it, so it cannot announce a new address by itself.
 func TestNodeMovesBeforeTheLeaderHasReachedIt(t *testing.T) {
 	t.Parallel()
@@ -207,10 +216,6 @@ func TestInvalidConfigs(t *testing.T) {
 		"in Founders":   func(c *Config[*register]) { c.Founders = []string{"a", ""} },
 		"only 15":       func(c *Config[*register]) { c.Founders = strings.Split("abcdefghijklmnop", "") },
 		"ClusterName":   func(c *Config[*register]) { c.ClusterName = "\xff" },
-		"replaces Bootstrap": func(c *Config[*register]) {
-			c.Founders = []string{"a", "b"}
-			c.Bootstrap = true
-		},
 	} {
 		c := newConfig("a", t.TempDir())
 		spoil(&c)
@@ -250,7 +255,7 @@ func TestRefusedDirectories(t *testing.T) {
 		check(t, os.CopyFS(dir, os.DirFS(original)))
 		check(t, damage(dir))
 		c := newConfig("a", dir)
-		c.Bootstrap = true
+		c.Founders = []string{c.Name}
 		_, err := Start(c)
 		if !errors.Is(err, server.ErrDirectory) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -309,12 +314,12 @@ func TestLogsOfHashicorpRaftWithAnyName(t *testing.T) {
 	}
 }
 
-func TestImportNeedsTheOnlyBootstrap(t *testing.T) {
+func TestImportNeedsASingleFounder(t *testing.T) {
 	for _, imports := range [][2]bool{{true, true}, {false, true}, {true, false}} {
 		configs := []Config[*register]{newConfig("a", t.TempDir()), newConfig("b", t.TempDir())}
 		var nodes []*Node[*register]
 		for i, c := range configs {
-			c.Bootstrap = true
+			c.Founders = []string{c.Name}
 			c.Join = []string{configs[1-i].Server.Address}
 			if imports[i] {
 				c.Import = func(server.Config) error { return errors.New("a state is imported") }
@@ -425,7 +430,7 @@ func (l gatedListener) Accept() (net.Conn, error) {
 func TestNoFoundingWhileMembersCannotReachTheNode(t *testing.T) {
 	t.Parallel()
 	c := newConfig("a", t.TempDir())
-	c.Bootstrap = true
+	c.Founders = []string{c.Name}
 	gate := make(chan struct{})
 	defer close(gate)
 	c.Server.Listener = gatedListener{c.Server.Listener, gate}

@@ -62,7 +62,7 @@ type message struct {
 	Process uint64         `json:"process"`           // random, drawn at each Start
 	Attempt uint64         `json:"attempt,omitempty"` // random, and not zero while the sender awaits the answer to a join
 	Serves  bool           `json:"serves,omitempty"`  // Node.Replica succeeds
-	Founder bool           `json:"founder,omitempty"` // Config.Bootstrap
+	Founder bool           `json:"founder,omitempty"` // the sender is a sole founder
 	Imports bool           `json:"imports,omitempty"` // Config.Import is set
 
 	ClusterName    string `json:"cluster_name,omitempty"`
@@ -219,7 +219,7 @@ func (n *Node[M]) describe(k kind) *message {
 		ID:           n.record.ID,
 		Process:      n.process,
 		Attempt:      n.attempt,
-		Founder:      n.config.Bootstrap,
+		Founder:      n.config.soleFounder,
 		Imports:      n.config.Import != nil,
 		ClusterName:  n.config.ClusterName,
 		FoundersHash: n.config.foundersHash(),

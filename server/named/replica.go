@@ -207,6 +207,7 @@ func (n *Node[M]) advance(ctx context.Context, r *running[M]) {
 		return
 	}
 	n.addresses.noteMembers(&status.Configuration)
+	n.warnOfSoleFounder(&status.Configuration)
 	if provesRemoved(&status, id) {
 		n.giveUp(r, errRemoved)
 		return

@@ -11,8 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// This file decides whom a node asks, and what it does with the answers. founding.go and bootstrap.go decide whether it may
-// found a cluster.
+// This file decides whom a node asks, and what it does with the answers. founding.go and sole_founder.go decide whether it
+// may found a cluster.
 
 // watchPeers contacts other nodes whenever this one lacks a cluster or a leader, or leads and lacks a member.
 func (n *Node[M]) watchPeers() {
@@ -76,8 +76,8 @@ func (n *Node[M]) findCluster() {
 		n.explain(round.withFailure(n.awaitingCluster()))
 	case len(n.config.Founders) > 0:
 		n.maybeFound(self, round)
-	case n.config.Bootstrap:
-		n.maybeBootstrap(self, round, waited)
+	case n.config.soleFounder:
+		n.maybeFoundAlone(self, round, waited)
 	case round.failure != nil:
 		n.explain(round.failure)
 	case len(round.answers) > 0:

@@ -34,7 +34,7 @@ type host struct {
 	// What the next node starts with.
 	disk      *disk
 	port      int
-	bootstrap bool
+	bootstrap bool // it is a sole founder
 	join      []string
 	off       bool
 	restart   bool
@@ -152,11 +152,14 @@ func (h *host) runNode(ctx context.Context, dir string) {
 }
 
 func (h *host) config(r *run) Config[*register] {
-	c := Config[*register]{Name: h.name, Bootstrap: h.bootstrap, Join: h.join,
+	c := Config[*register]{Name: h.name, Join: h.join,
 		NewMachine: func(dir string) (*register, error) { return h.newMachine(r, dir), nil },
 		Server: server.Config{Dir: r.dir, Address: r.address + " clients of " + h.machine, Logger: h.logger(h.machine),
 			Listener: must(net.Listen("tcp", r.address)), SegmentBytes: 64 << 10, SnapshotInterval: h.snapshotInterval,
 			Tick: 200 * time.Millisecond, ElectionTicks: 4, HeartbeatTicks: 1}}
+	if h.bootstrap {
+		c.Founders = []string{h.name}
+	}
 	if h == h.importer {
 		c.Import = func(first server.Config) error {
 			defer system.Mount(first.Dir, testsize.Machine{})() // small segments

@@ -1,7 +1,5 @@
 package compat
 
-//lint:file-ignore SA1019 The tests use the API of v0.9.0, including what later releases deprecate.
-
 import (
 	"context"
 	"fmt"
@@ -16,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/named"
 )
 
-// namedCluster runs the recorded nodes of package named. It uses only the API of v0.9.0.
+// namedCluster runs the recorded nodes of package named.
 type namedCluster struct {
 	t *testing.T
 	// These three fields are from nodes.json.
@@ -39,14 +37,18 @@ func newNamedCluster(t *testing.T, f fixture) *namedCluster {
 	return c
 }
 
-func (c *namedCluster) start(name, dir string, bootstrap bool, join []string) {
+func (c *namedCluster) start(name, dir string, soleFounder bool, join []string) {
+	var founders []string
+	if soleFounder {
+		founders = []string{name}
+	}
 	address := c.Addresses[name]
 	n, err := named.Start(named.Config[*kv.Machine]{
 		Name:       name,
 		Server:     server.Config{Dir: dir, Address: address, Listener: c.listeners[address], Dial: c.listeners.dial},
 		NewMachine: func(string) (*kv.Machine, error) { return kv.New(kv.DefaultLimits()), nil },
 		Join:       join,
-		Bootstrap:  bootstrap,
+		Founders:   founders,
 	})
 	if err != nil {
 		c.t.Fatalf("%s: %v", name, err)
@@ -110,13 +112,13 @@ func (c *namedCluster) check() {
 func TestNamedMembers(t *testing.T) {
 	forEachRelease(t, "named", func(t *testing.T, f fixture) {
 		for _, settings := range []struct {
-			name            string
-			bootstrap, join bool
+			name              string
+			soleFounder, join bool
 		}{
 			{name: "neither"},
 			{name: "Join", join: true},
-			{name: "Bootstrap", bootstrap: true},
-			{name: "Bootstrap and Join", bootstrap: true, join: true},
+			{name: "sole founder", soleFounder: true},
+			{name: "sole founder and Join", soleFounder: true, join: true},
 		} {
 			t.Run(settings.name, func(t *testing.T) {
 				t.Parallel()
@@ -126,7 +128,7 @@ func TestNamedMembers(t *testing.T) {
 					join = c.memberAddresses()
 				}
 				for name := range c.Members {
-					c.start(name, f.extract(t, name), settings.bootstrap, join)
+					c.start(name, f.extract(t, name), settings.soleFounder, join)
 				}
 
 				c.check()
@@ -141,7 +143,7 @@ func TestNamedMembers(t *testing.T) {
 }
 
 // Three nodes join the recorded cluster: one that was removed while it was down, one that has never had a replica, and
-// the founder, which has lost its disk and still has Bootstrap.
+// the founder, which has lost its disk and is still a sole founder.
 func TestNamedNodesJoin(t *testing.T) {
 	forEachRelease(t, "named", func(t *testing.T, f fixture) {
 		c := newNamedCluster(t, f)

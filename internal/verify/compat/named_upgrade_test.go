@@ -19,21 +19,21 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
-// buildFirstNamedNode builds testdata/namednode against v0.9.0, the last release without Founders.
-func buildFirstNamedNode(t *testing.T) string {
-	files, err := gocmd.CommitFiles(t.Context(), ".", "c21881f7")
+// buildReleasedNamedNode builds testdata/namednode against v0.10.0, the last release with Config.Bootstrap.
+func buildReleasedNamedNode(t *testing.T) string {
+	files, err := gocmd.CommitFiles(t.Context(), ".", "44de3903")
 	if err != nil {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
 	source := filepath.Join(dir, "namednode")
-	err = errors.Join(os.CopyFS(dir, files), os.CopyFS(source, os.DirFS("testdata/namednode")), os.Remove(filepath.Join(source, "founders.go")))
+	err = errors.Join(os.CopyFS(dir, files), os.CopyFS(source, os.DirFS("testdata/namednode")))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	program := filepath.Join(dir, "namednode.exe")
-	execute(t, 0, "go", "build", "-C", dir, "-o", program, "./namednode")
+	execute(t, 0, "go", "build", "-C", dir, "-tags", "released", "-o", program, "./namednode")
 	return program
 }
 
@@ -119,10 +119,10 @@ func (c *namedProcesses) check() {
 	}
 }
 
-// Named nodes move between v0.9.0 and today's library, one at a time and under writes. One cluster is founded by each build.
+// Named nodes move between v0.10.0 and today's library, one at a time and under writes. One cluster is founded by each build.
 func TestRollingUpgradeOfNamedNodes(t *testing.T) {
 	testsize.FullOnly(t)
-	released, today := buildFirstNamedNode(t), build(t, "internal/verify/compat/testdata/namednode")
+	released, today := buildReleasedNamedNode(t), build(t, "internal/verify/compat/testdata/namednode")
 
 	found := func(t *testing.T, command ...string) *namedProcesses {
 		c := &namedProcesses{Cluster: must(procs.NewCluster(t.TempDir(), 3, loopback.Free)), t: t}
@@ -142,21 +142,21 @@ func TestRollingUpgradeOfNamedNodes(t *testing.T) {
 		return c
 	}
 
-	t.Run("founded by v0.9.0", func(t *testing.T) {
-		c := found(t, released)
+	const founders = "-founders=n1,n2,n3"
+	t.Run("founded by v0.10.0 with Bootstrap", func(t *testing.T) {
+		c := found(t, released, "-bootstrap")
 		c.restart(c.Cluster[0], today)
 		c.wipe(c.Cluster[0]) // it joins the old build
 		c.wipe(c.Cluster[1]) // the old build may join it
-		c.roll(today)
-		c.roll(today, "-founders")
+		c.roll(today, founders)
 		c.wipe(c.Cluster[0])
-		c.roll(released)
+		c.roll(released, "-bootstrap")
 		c.wipe(c.Cluster[2])
 	})
 	t.Run("founded with Founders", func(t *testing.T) {
-		c := found(t, today, "-founders")
-		c.roll(released)
+		c := found(t, today, founders)
+		c.roll(released, founders)
 		c.wipe(c.Cluster[1])
-		c.roll(today, "-founders")
+		c.roll(today, founders)
 	})
 }

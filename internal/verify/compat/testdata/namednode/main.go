@@ -1,4 +1,4 @@
-// Command namednode is a program for package named of v0.9.0. It appends the path of each PUT to one value.
+// Command namednode is a program for package named, of today or of v0.10.0. It appends the path of each PUT to one value.
 //
 //	PUT /TEXT    GET /    GET /voters
 package main
@@ -17,8 +17,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/named"
 )
 
-// upgrade is set by founders.go, which a build with v0.9.0 leaves out.
-var upgrade = func(*named.Config[*kv.Machine]) {}
+// adjust is set by bootstrap.go, which only the build with v0.10.0 has.
+var adjust = func(*named.Config[*kv.Machine]) {}
 
 func main() {
 	name := flag.String("name", "", "")
@@ -26,6 +26,7 @@ func main() {
 	peers := flag.String("peers", "", "")
 	clients := flag.String("http", "", "")
 	join := flag.String("join", "", "")
+	founders := flag.String("founders", "", "the founders, which also get a ClusterName; the default is this node alone")
 	flag.Parse()
 
 	listener, err := net.Listen("tcp", *peers)
@@ -34,12 +35,16 @@ func main() {
 	}
 	config := named.Config[*kv.Machine]{
 		Name:       *name,
-		Bootstrap:  true,
+		Founders:   []string{*name},
 		Join:       strings.Split(*join, ","),
 		Server:     server.Config{Dir: *dir, Listener: listener, SegmentBytes: 64 << 10, Logger: slog.Default()},
 		NewMachine: func(string) (*kv.Machine, error) { return kv.New(kv.DefaultLimits()), nil },
 	}
-	upgrade(&config)
+	if *founders != "" {
+		config.Founders = strings.Split(*founders, ",")
+		config.ClusterName = "production"
+	}
+	adjust(&config)
 	node, err := named.Start(config)
 	if err != nil {
 		log.Fatal(err)

@@ -37,7 +37,11 @@ type nodes struct {
 
 type node = named.Node[*kv.Machine]
 
-func start(name, address string, bootstrap bool, join ...string) *node {
+func start(name, address string, soleFounder bool, join ...string) *node {
+	var founders []string
+	if soleFounder {
+		founders = []string{name}
+	}
 	listener, err := net.Listen("tcp", address)
 	check(err)
 	n, err := named.Start(named.Config[*kv.Machine]{
@@ -45,7 +49,7 @@ func start(name, address string, bootstrap bool, join ...string) *node {
 		Server:     server.Config{Dir: filepath.Join(os.Args[1], name), Address: address, Listener: listener},
 		NewMachine: func(string) (*kv.Machine, error) { return kv.New(kv.DefaultLimits()), nil },
 		Join:       join,
-		Bootstrap:  bootstrap,
+		Founders:   founders,
 	})
 	check(err)
 	return n

@@ -11,24 +11,27 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
-// This file implements Config.Bootstrap, which founds a cluster of one voter when no other cluster shows itself. That is a
-// guess, so the rules here can only make a second cluster less likely, and stop some. founding.go has the safe way.
+// A sole founder is a node whose Config.Founders has only its own name. It has no other founder to ask, so it founds a cluster
+// of one voter when no other cluster shows itself. That is a guess, so the rules here can only make a second cluster less
+// likely, and stop some. founding.go has the safe way, which needs several founders.
 
-// rivalsMax bounds the names in bootstrapState. The node waits for any rival beyond them.
+// rivalsMax bounds the names in soleFounding. The node waits for any rival beyond them.
 const rivalsMax = 64
 
-type bootstrapState struct {
+type soleFounding struct {
 	quietSince time.Time   // since when members could have contacted the node, and have not; only watchPeers uses it
-	founded    atomic.Bool // Bootstrap has founded the node's cluster since Start
+	warning    sync.Once   // see warnOfSoleFounder
+	founded    atomic.Bool // the node has founded its cluster alone since Start
 
 	mu     sync.Mutex
-	rivals []string // the nodes with Bootstrap that have asked this one
+	rivals []string // the sole founders that have asked this one
 }
 
-func (b *bootstrapState) noteAsker(asker *message) {
+func (b *soleFounding) noteAsker(asker *message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if asker.Founder && len(b.rivals) < rivalsMax && !slices.Contains(b.rivals, asker.Name) {
@@ -36,38 +39,42 @@ func (b *bootstrapState) noteAsker(asker *message) {
 	}
 }
 
-func (b *bootstrapState) wasAskedBy(name string) bool {
+func (b *soleFounding) wasAskedBy(name string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Contains(b.rivals, name)
 }
 
-func (n *Node[M]) warnOfBootstrap() {
-	if n.config.Bootstrap {
-		n.config.Server.Logger.Warn("this node has Bootstrap, or is the only one of its Founders. Whenever it starts with an "+
-			"empty directory, it may found a second cluster, unless Join has a fixed address of every node. To rule that out, "+
-			"give all nodes the same Founders, with at least two names", "name", n.config.Name)
+// warnOfSoleFounder warns once if a sole founder has other members. A cluster of one node cannot outlive that node's directory.
+func (n *Node[M]) warnOfSoleFounder(c *core.Configuration) {
+	if !n.config.soleFounder || len(c.Members) < 2 {
+		return
 	}
+	n.sole.warning.Do(func() {
+		n.config.Server.Logger.Warn("this node is the only one of its Founders. Whenever it starts with an empty directory, it "+
+			"may found a second cluster, unless Join has a fixed address of every node. To rule that out, give all nodes the "+
+			"same Founders, at best three", "name", n.config.Name)
+	})
 }
 
 // noteReplicaCall handles a connection from a replica to a node that has none. A replica does not say its ClusterName, so
-// it may belong to another deployment. If it is of this one, its node will get in touch too. Only a node with none of the
-// newer settings takes the call for proof.
+// it may belong to another deployment. If it is of this one, its node will get in touch too. Only a sole founder without a
+// ClusterName takes the call for proof.
 func (n *Node[M]) noteReplicaCall() {
-	if n.config.Bootstrap && n.config.ClusterName == "" {
+	if n.config.soleFounder && n.config.ClusterName == "" {
 		n.noteCluster("a replica that has dialed it")
 		return
 	}
 	n.replicaCalled.Store(true)
 }
 
-// hasWaitedForMembers reports whether a node with Bootstrap has been reachable for foundingWait, without a call from a replica.
+// hasWaitedForMembers reports whether a sole founder has been reachable for foundingWait, without a call from a replica.
 func (n *Node[M]) hasWaitedForMembers() bool {
-	if !n.config.Bootstrap {
+	if !n.config.soleFounder {
 		return false
 	}
 
-	b := &n.bootstrap
+	b := &n.sole
 	called := n.replicaCalled.Swap(false)
 	if called {
 		n.explain(errors.New("a replica of an existing cluster dials this node's address"))
@@ -91,8 +98,8 @@ func (n *Node[M]) reachesItself() bool {
 	return err == nil
 }
 
-// maybeBootstrap founds a cluster if the node has waited for members, and a round in which no node had a cluster permits it.
-func (n *Node[M]) maybeBootstrap(self *message, r *round, waited bool) {
+// maybeFoundAlone founds a cluster if the node has waited for members, and a round in which no node had a cluster permits it.
+func (n *Node[M]) maybeFoundAlone(self *message, r *round, waited bool) {
 	for _, a := range r.answers {
 		err := n.checkRival(self, a.message)
 		if err != nil {
@@ -113,27 +120,28 @@ func (n *Node[M]) maybeBootstrap(self *message, r *round, waited bool) {
 func (n *Node[M]) checkRival(self, other *message) error {
 	switch {
 	case other.FoundersHash != 0:
-		return fmt.Errorf("%q at %q has Founders; give this node the same list instead of Bootstrap", other.Name, other.Address)
+		return fmt.Errorf("%q at %q is one of several Founders; give this node the same list", other.Name, other.Address)
 	case !other.Founder:
 		return nil
 	case self.Imports || other.Imports: // the choice of a state must not depend on the names
-		return fmt.Errorf("%q at %q has Bootstrap too; with Import, set it only on the node with the newest state", other.Name, other.Address)
+		return fmt.Errorf("%q at %q is a sole founder too; give all nodes the same Founders, and set Import only on the node with "+
+			"the newest state, which must be the first of them", other.Name, other.Address)
 	case other.Name <= self.Name:
 		return fmt.Errorf("%q at %q may found the cluster", other.Name, other.Address)
-	case !n.bootstrap.wasAskedBy(other.Name): // it does not know of this node, so it does not wait for the lower name
+	case !n.sole.wasAskedBy(other.Name): // it does not know of this node, so it does not wait for the lower name
 		return fmt.Errorf("%q at %q may found the cluster, because its Join has not led to this node", other.Name, other.Address)
 	}
 	return nil
 }
 
-// checkRecall stops the node, also for later starts, if an invitation shows that Bootstrap has founded a second cluster. The
+// checkRecall stops the node, also for later starts, if an invitation shows that it has founded a second cluster. The
 // caller has the turn.
 //
 // The node has founded its cluster since Start, and another cluster's leader expects a member with its name at its address.
 // So the node was that member, and has lost its disk. Once other nodes have joined it, only an operator can choose.
 func (n *Node[M]) checkRecall(ctx context.Context, leader *message) error {
 	r := n.running()
-	if r == nil || !n.bootstrap.founded.Load() || leader.Recalls != n.config.Name || leader.Cluster == r.Cluster() {
+	if r == nil || !n.sole.founded.Load() || leader.Recalls != n.config.Name || leader.Cluster == r.Cluster() {
 		return nil
 	}
 	status, err := r.Status(ctx)
@@ -165,7 +173,7 @@ func (r record) checkNotSecond(dir string) error {
 }
 
 func errSecondCluster(path, why string) error {
-	return refuseDir("Bootstrap has founded a second cluster, but this node is a member of an older one: %s. The older one "+
-		"lacks the writes that this node has acknowledged since. Empty the node's directory to let it return, and use Founders "+
-		"instead of Bootstrap. To run the second cluster nevertheless, delete %s", why, path)
+	return refuseDir("this node has founded a second cluster, but is a member of an older one: %s. The older one "+
+		"lacks the writes that this node has acknowledged since. Empty the node's directory to let it return, and give all nodes "+
+		"the same three Founders. To run the second cluster nevertheless, delete %s", why, path)
 }
