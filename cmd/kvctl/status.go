@@ -29,8 +29,9 @@ func (p *program) status() *cobra.Command {
 of a service. On standard error, it lists the problems that the status page shows, such as
 a replica that cannot vote.
 
-It fails if the addresses in --at, or those of the members, lead to more than one cluster,
-or if the states of some replicas differ. Other problems do not change the exit code.`,
+It exits with 4 if the cluster has no leader. It exits with 1 if the addresses in --at, or
+those of the members, lead to more than one cluster, or if the states of some replicas
+differ. Other problems do not change the exit code.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for {
@@ -74,7 +75,25 @@ func (p *program) showStatus(cmd *cobra.Command) error {
 		err = p.printStatus(report.Replicas)
 		printProblems(cmd.ErrOrStderr(), &report)
 	}
-	return cmp.Or(err, p.checkOneCluster(ctx, report.Replicas), checkStates(report.Replicas))
+
+	probed, ready := p.probeAll(ctx)
+	return cmp.Or(err, p.checkOneCluster(ctx, slices.Concat(report.Replicas, probed), ready), checkStates(report.Replicas),
+		checkLeader(report.Replicas, ready))
+}
+
+// checkLeader returns an error unless the cluster has a leader. ready lists the addresses at which a barrier has succeeded.
+func checkLeader(all []*node.Status, ready []string) error {
+	if statuspage.Leader(all) != 0 {
+		return nil
+	}
+
+	// The leader may work although its client address does not answer. A follower's word is not enough, because it names a
+	// dead leader until its election timeout.
+	named := slices.ContainsFunc(all, func(r *node.Status) bool { return r.Leader != 0 })
+	if named && len(ready) > 0 {
+		return nil
+	}
+	return callError{errors.New("the cluster has no leader; wait for an election, or start the voters that do not answer"), exitUnavailable}
 }
 
 func (p *program) printStatus(all []*node.Status) error {
@@ -145,10 +164,9 @@ func checkStates(all []*node.Status) error {
 // probeTime is how long status waits for one address.
 const probeTime = 1500 * time.Millisecond
 
-// checkOneCluster returns an error if the members, and the replicas at the addresses in --at, are not of one cluster.
-func (p *program) checkOneCluster(ctx context.Context, seen []*node.Status) error {
+// probeAll returns the statuses at the addresses in --at, and the addresses at which a barrier has succeeded.
+func (p *program) probeAll(ctx context.Context) (seen []*node.Status, ready []string) {
 	var mu sync.Mutex
-	var ready []string
 	var probes sync.WaitGroup
 	for _, at := range p.config.Addresses {
 		probes.Go(func() {
@@ -162,6 +180,11 @@ func (p *program) checkOneCluster(ctx context.Context, seen []*node.Status) erro
 		})
 	}
 	probes.Wait()
+	return seen, ready
+}
+
+// checkOneCluster returns an error if the statuses, and the replicas at the ready addresses, are not of one cluster.
+func (p *program) checkOneCluster(ctx context.Context, seen []*node.Status, ready []string) error {
 	for i := range seen {
 		for j := range i {
 			if inDifferentClusters(seen[j], seen[i]) {

@@ -53,7 +53,7 @@ func TestStatusOfOtherBuilds(t *testing.T) {
 		"unfit, on v0.9.0":    {`{"replicas":[` + leader + `,{"replica":2,"unfit":"its disk hangs"}]}`, 0, `critical: Replica 2 .* hangs.\n`},
 		"excluded, on v0.9.0": {`{"replicas":[` + leader + `,{"replica":2,"missing":true}]}`, 0, `warning: .* replace replica 2.*\n`},
 		"a later problem":     {`{"replicas":[` + leader + `],"problems":[{"severity":"note","text":"New."}]}`, 0, `note: New.\n`},
-		"control characters":  {`{"replicas":[],"problems":[{"severity":"warning","text":"a\u001b[2J\nb"}]}`, 0, `warning: a�\[2J�b\n`},
+		"control characters":  {`{"replicas":[` + leader + `],"problems":[{"severity":"warning","text":"a\u001b[2J\nb"}]}`, 0, `warning: a�\[2J�b\n`},
 		"no status":           {`{"replicas":[null]}`, exitFailed, `kvctl: .* without a status.*\n`},
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, tt.response) }))
@@ -75,5 +75,39 @@ func TestStatusShowsTheServiceRevision(t *testing.T) {
 	code := run(t.Context(), []string{"--at", s.Listener.Addr().String(), "status"}, nil, &stdout, io.Discard)
 	if code != 0 || !regexp.MustCompile(`^replica .* build +revision\n1 .* 5\n2 .* -\n3 .* -\n$`).MatchString(stdout.String()) {
 		t.Errorf("exit code %d:\n%s", code, &stdout)
+	}
+}
+
+func TestStatusFailsWithoutALeader(t *testing.T) {
+	const (
+		leader    = `{"replica":1,"role":"leader","leader":1}`
+		silent    = `{"replica":1,"error":"down"}`
+		follower  = `{"replica":2,"role":"follower","leader":1}`
+		candidate = `{"replica":2,"role":"candidate"}`
+	)
+	for name, tt := range map[string]struct {
+		replicas string
+		barrier  bool // succeeds
+		code     int
+	}{
+		"a leader":                            {leader + "," + follower, true, 0},
+		"a leader that --at lags behind":      {leader + "," + candidate, false, 0},
+		"a leader without its client address": {silent + "," + follower, true, 0},
+		"a leader that has just died":         {silent + "," + follower, false, exitUnavailable},
+		"an election":                         {silent + "," + candidate, false, exitUnavailable},
+	} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+			if q.URL.Path == "/readyz" && !tt.barrier {
+				w.WriteHeader(http.StatusConflict) // a real replica's 503 would be retried until the probe ends
+			}
+			_, _ = io.WriteString(w, `{"replicas":[`+tt.replicas+`],"problems":[]}`)
+		}))
+		for _, format := range []string{"--json=false", "--json"} {
+			code, output := kvctl(t, "--at", s.Listener.Addr().String(), "status", format)
+			if code != tt.code || strings.Contains(output, "has no leader") != (code != 0) || !strings.Contains(output, "replica") {
+				t.Errorf("%s, %s: exit code %d: %s", name, format, code, output)
+			}
+		}
+		s.Close()
 	}
 }
