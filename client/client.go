@@ -57,11 +57,12 @@ type Client struct {
 // Config configures a [Client]. Only Addresses is required.
 type Config struct {
 	// Addresses are the client addresses of the replicas, as HOST:PORT. One is enough while that replica is up; list
-	// all of them for failover. The client connects to no other address.
+	// all of them for failover. The client connects to no other address: it follows no redirect to one, and uses no
+	// proxy from the environment.
 	Addresses []string
 	// TLS enables HTTPS with this configuration. If it and CAs are nil, the client uses plain HTTP.
 	TLS *tls.Config
-	// Token is the bearer token, if the cluster requires one.
+	// Token is the bearer token, if the cluster requires one. It needs TLS, loopback addresses or TrustNetwork.
 	Token string
 	// Tokens replaces Token for a client that outlives a rotation. It is called for each request, from any goroutine,
 	// and returns the current tokens. If a replica refuses one, the client tries the next.
@@ -71,9 +72,13 @@ type Config struct {
 	// CAs replaces TLS.RootCAs for a client that outlives a rotation, and enables HTTPS even if TLS is nil. It is called
 	// for each new connection, from any goroutine, and returns the CAs to trust now.
 	CAs func() *x509.CertPool
+	// TrustNetwork lets the client send its token to other machines without TLS. Set it only if nobody else can read that
+	// traffic, as when a service mesh or Dial encrypts it.
+	TrustNetwork bool
 }
 
-// New returns a client. It does not connect until the first request, and fails only if Addresses is empty or malformed.
+// New returns a client. It does not connect until the first request. It fails only if Addresses is empty or malformed, or
+// if Token or Tokens is set and would travel in clear text; see Config.TrustNetwork.
 func New(config Config) (*Client, error) {
 	c, err := failover.New(failover.Config(config))
 	if err != nil {

@@ -84,6 +84,7 @@ func (c *cluster) client(config client.Config) (_ *client.Client, crash func()) 
 		config.Addresses = c.addresses
 	}
 	config.Dial = func(ctx context.Context, _, address string) (net.Conn, error) { return dialFrom(ctx, host, address) }
+	config.TrustNetwork = true
 	cl, err := client.New(config)
 	if err != nil {
 		c.t.Fatal(err)

@@ -40,6 +40,9 @@ type Options struct {
 	TLS *tls.Config
 	// DialTLS replaces TLS for a cluster that rotates its CA. It returns a verified TLS connection to a client address.
 	DialTLS func(ctx context.Context, address string) (net.Conn, error)
+	// TrustNetwork lets the replica send the token to the client addresses of other machines without TLS. Otherwise
+	// /v1/cluster and the status page show an error for each such member.
+	TrustNetwork bool
 	// Secrets reports the state of the certificate and the tokens, for /metrics and the status. It may be nil.
 	Secrets func() SecretsStatus
 	// Logger receives membership changes, leadership transfers and, at debug level, every request. It may be nil. Like
@@ -90,7 +93,8 @@ func (o *Options) secrets() node.SecretsFunc {
 
 func (o *Options) service(s *server.Server) *store.Service {
 	options := store.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger,
-		AdminTokens: o.AdminTokens, Secrets: o.secrets(), QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
+		AdminTokens: o.AdminTokens, Secrets: o.secrets(), QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes,
+		TrustNetwork: o.TrustNetwork}
 	if token := o.Token; token != nil && o.Tokens == nil {
 		options.Tokens = func() []string { return []string{token()} }
 	}

@@ -43,7 +43,7 @@ type transport interface {
 	close()
 }
 
-// NewClient returns a client. It does not connect until the first call, and fails only if the addresses are malformed.
+// NewClient returns a client. It does not connect until the first call, and fails in the same cases as [client.New].
 func NewClient(config client.Config) (*Client, error) {
 	c, err := failover.New(failover.Config(config))
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
@@ -58,6 +59,7 @@ type program struct {
 	at      string
 	ca      string
 	token   string
+	trusted bool // the network
 	timeout time.Duration
 	json    bool
 	in      io.Reader
@@ -96,7 +98,11 @@ func explain(err error) string {
 	text := err.Error()
 	refused, _ := errors.AsType[*client.Error](err)
 	status, _ := errors.AsType[*client.StatusError](err)
+	exposed, _ := errors.AsType[*failover.ClearTextError](err)
 	switch {
+	case exposed != nil:
+		return "the token would travel to " + exposed.Address + " in clear text; give the cluster's CA with --tls-ca or, on a " +
+			"network that you trust, --trust-network"
 	case status != nil && status.Status == kv.StatusFull:
 		return text + "; delete keys, or raise kvd's --quota-bytes or its memory"
 	case refused != nil && refused.Status == http.StatusUnauthorized:
@@ -161,7 +167,7 @@ Exit codes:
 			if p.timeout <= 0 {
 				return fmt.Errorf("--timeout %s: must be positive", p.timeout)
 			}
-			c := client.Config{Addresses: strings.Fields(strings.ReplaceAll(p.at, ",", " "))}
+			c := client.Config{Addresses: strings.Fields(strings.ReplaceAll(p.at, ",", " ")), TrustNetwork: p.trusted}
 			if len(c.Addresses) == 0 {
 				return errors.New("--at is empty: want HOST:PORT, or several separated by commas")
 			}
@@ -193,6 +199,7 @@ Exit codes:
 	f.StringVar(&p.ca, "tls-ca", os.Getenv("KVCTL_TLS_CA"),
 		"use TLS, and trust the CA certificate in this `file` (KVCTL_TLS_CA)")
 	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the cluster's bearer token, or its admin token (KVCTL_TOKEN_FILE)")
+	f.BoolVar(&p.trusted, "trust-network", false, "allow sending the token to other machines without TLS")
 	f.DurationVar(&p.timeout, "timeout", 10*time.Second, "how long to retry each request")
 	f.BoolVar(&p.json, "json", false, "print JSON, one object per line")
 	root.AddCommand(append(p.commands(), p.watch(), p.serviceCall(), p.shell(), p.lock())...)

@@ -106,3 +106,34 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 		t.Errorf("a full store: %s", text)
 	}
 }
+
+// No case connects to the remote address, because the first address answers.
+func TestTokenStaysOffPlainNetworks(t *testing.T) {
+	const remote = "kvd1.invalid:8000"
+	token := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(token, []byte("secret\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	local := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"members":[{"id":2,"client":"`+remote+`"}]}`)
+	}))
+	defer local.Close()
+	at := local.Listener.Addr().String()
+
+	for name, c := range map[string]struct {
+		args    []string
+		refused bool
+	}{
+		"a remote address":               {[]string{"--at", at + "," + remote, "--token-file", token, "members"}, true},
+		"an address from the cluster":    {[]string{"--at", at, "--token-file", token, "repair", "2"}, true},
+		"loopback":                       {[]string{"--at", at, "--token-file", token, "members"}, false},
+		"no token":                       {[]string{"--at", at + "," + remote, "members"}, false},
+		"a network that the user trusts": {[]string{"--at", at + "," + remote, "--token-file", token, "--trust-network", "members"}, false},
+	} {
+		code, output := kvctl(t, c.args...)
+		advised := strings.Contains(output, remote+" in clear text") && strings.Contains(output, "--trust-network")
+		if (code != 0) != c.refused || advised != c.refused {
+			t.Errorf("%s: exit code %d: %s", name, code, output)
+		}
+	}
+}

@@ -38,7 +38,9 @@ repair the others one by one.`,
 			if err != nil {
 				return err
 			}
-			c, err := failover.New(failover.Config(p.config))
+			config := failover.Config(p.config)
+			config.Addresses = []string{at} // it may come from the cluster, and must be as safe for the token as --at
+			c, err := failover.New(config)
 			if err != nil {
 				return err
 			}

@@ -26,6 +26,7 @@ func TestSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	const lonely = " --dir data --member 1=127.0.0.1:1,127.0.0.1:2"
+	const joiner = "start --print-config --id 1 --join 10.0.0.1:2" + lonely
 	for _, c := range []struct {
 		args, environment, says string
 		code                    int
@@ -43,6 +44,10 @@ func TestSettings(t *testing.T) {
 		{"start --id 1 --listen-redis 10.0.0.1:6379" + lonely, "", "--listen-redis: others can reach 10.0.0.1:6379", exitUsage},
 		{"start --id 1 --tls-cert x" + lonely, "", "--tls-cert, --tls-key and --tls-ca must be given together", exitUsage},
 		{"start --id 1 --token-file nowhere" + lonely, "", "nowhere", exitUsage},
+		{joiner + " --token-file " + secret, "", "10.0.0.1:2 in clear text; give --tls-cert", exitUsage},
+		{joiner + " --admin-token-file " + secret, "", "10.0.0.1:2 in clear text", exitUsage},
+		{joiner + " --token-file " + secret + " --insecure-open-to-everybody", "", "", 0},
+		{joiner, "", "", 0},
 		{"start --id 2" + lonely, "", "--listen-peers is missing: this replica is not listed in --member", exitUsage},
 		{"start --id 1 --dir data --member 1=0.0.0.0:1,127.0.0.1:2", "", "a wildcard belongs in --listen-peers", exitUsage},
 		{"start --id 1 --member 2=localhost:1,127.0.0.1:3" + lonely, "", "is in use twice", exitUsage},

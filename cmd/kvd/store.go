@@ -78,6 +78,7 @@ func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Front
 	o, access := s.options, setup.Options()
 	o.Tokens, o.Hosts, o.DialTLS, o.Logger, o.Profile = access.Tokens, access.Hosts, access.DialTLS, setup.Logger, setup.Profile
 	o.AdminTokens = access.AdminTokens
+	o.TrustNetwork = access.TrustNetwork
 	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(setup.Secrets.Status()) }
 	if s.rebuilt {
 		replica.Measures().Corruptions.Add(1)

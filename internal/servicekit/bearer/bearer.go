@@ -1,15 +1,27 @@
-// Package bearer lets HTTP requests succeed while a cluster rotates its token.
+// Package bearer lets HTTP requests succeed while a cluster rotates its token, and decides where a token is safe to send.
 package bearer
 
 import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/address"
 )
+
+// Exposes reports whether a request to u would carry its token to another machine in clear text. That holds only for a
+// transport without a Proxy, which connects to the host in u.
+func Exposes(u *url.URL) bool {
+	at := net.JoinHostPort(u.Hostname(), u.Port())
+	local := address.IsLoopback(at) || address.IsWildcard(at) // dialing a wildcard reaches this machine
+	return u.Scheme != "https" && !local
+}
 
 // attemptsMax bounds the attempts of one request, even if the tokens never stop changing.
 const attemptsMax = 16

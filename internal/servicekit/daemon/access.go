@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -20,6 +22,7 @@ type Setup struct {
 	Redis          string // empty: none
 	Secrets        *secrets.Store
 	Hosts          []string // as in kvserver.Options
+	TrustNetwork   bool     // the operator has allowed plain connections between machines
 	Profile        bool
 	ClientsMax     int
 	Logger         *slog.Logger
@@ -27,7 +30,8 @@ type Setup struct {
 
 // setup reads the secrets. It requires that config has succeeded.
 func (o *startOptions) setup(logger *slog.Logger) (a *Setup, err error) {
-	a = &Setup{Peers: o.peers, Clients: o.clients, Redis: o.redis, Profile: o.profile, ClientsMax: connlimit.Max(), Logger: logger}
+	a = &Setup{Peers: o.peers, Clients: o.clients, Redis: o.redis, Profile: o.profile, ClientsMax: connlimit.Max(), Logger: logger,
+		TrustNetwork: o.openToEverybody}
 	if o.maxClients != 0 {
 		a.ClientsMax = int(min(uint64(o.maxClients), uint64(a.ClientsMax)))
 	}
@@ -42,6 +46,9 @@ func (o *startOptions) setup(logger *slog.Logger) (a *Setup, err error) {
 		a.Hosts = []string{"*"}
 	}
 	a.Secrets, err = secrets.Open(o.files, own, logger)
+	if err == nil && o.join != "" {
+		_, err = a.client(splitList(o.join)...) // refuses the addresses before anything is stored
+	}
 	return a, err
 }
 
@@ -51,6 +58,7 @@ func (a *Setup) Options() node.Options {
 		status := a.Secrets.Status()
 		return status.CertificateExpiry, status.CAExpiry, status.Problem == nil
 	}}
+	o.TrustNetwork = a.TrustNetwork
 	if a.Secrets.Tokens() != nil {
 		o.Tokens = a.Secrets.Tokens
 	}
@@ -66,6 +74,15 @@ func (a *Setup) Options() node.Options {
 // client returns a short-lived client that administers other replicas. It falls back to the clients' tokens, for a
 // replica that has no admin token yet.
 func (a *Setup) client(addresses ...string) (*failover.Client, error) {
-	tokens := func() []string { return slices.Concat(a.Secrets.AdminTokens(), a.Secrets.Tokens()) }
-	return failover.New(failover.Config{Addresses: addresses, TLS: a.Secrets.TLS(), Tokens: tokens})
+	config := failover.Config{Addresses: addresses, TLS: a.Secrets.TLS(), TrustNetwork: a.TrustNetwork}
+	if a.Secrets.AdminTokens() != nil || a.Secrets.Tokens() != nil {
+		config.Tokens = func() []string { return slices.Concat(a.Secrets.AdminTokens(), a.Secrets.Tokens()) }
+	}
+
+	c, err := failover.New(config)
+	if exposed, ok := errors.AsType[*failover.ClearTextError](err); ok {
+		return nil, fmt.Errorf("the token would travel to %s in clear text; give --tls-cert, --tls-key and --tls-ca or, on a "+
+			"network that you trust, --insecure-open-to-everybody", exposed.Address)
+	}
+	return c, err
 }

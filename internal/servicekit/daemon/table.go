@@ -96,7 +96,8 @@ func (o *startOptions) define(f *pflag.FlagSet) {
 	row(f, text, &o.levelName, "log-level", "info", "debug (logs every request), info, warn or error", reloads)
 	row(f, text, &o.logFormat, "log-format", "text", "text or json")
 	row(f, boolean, &o.profile, "profile", false, "serve pprof profiles under /debug/pprof/")
-	row(f, boolean, &o.openToEverybody, "insecure-open-to-everybody", false, "allow listening on non-loopback addresses without TLS or a token")
+	row(f, boolean, &o.openToEverybody, "insecure-open-to-everybody", false,
+		"allow listening on non-loopback addresses without TLS or a token, and sending the token to them without TLS")
 	row(f, text, &o.configFile, "config", "", "TOML `file` with settings named like these flags", notInFile)
 	row(f, boolean, &o.print, "print-config", false, "print the effective settings, check them and their files, and exit", notInFile)
 }

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
@@ -219,10 +220,19 @@ func (c *Client) sortAddresses(list []string) []string {
 	return list
 }
 
-// keepMethod follows only redirects that repeat the request. Others turn a write into a GET, whose success would be
-// taken for the write's.
-func keepMethod(q *http.Request, via []*http.Request) error {
-	if q.Method != via[0].Method || len(via) >= 10 {
+// redirectsMax bounds the redirects of one attempt.
+const redirectsMax = 10
+
+// checkRedirect is the client's http.Client.CheckRedirect.
+func (c *Client) checkRedirect(q *http.Request, via []*http.Request) error {
+	// A redirect that does not repeat the request turns a write into a GET, whose success would be taken for the write's.
+	if q.Method != via[0].Method || len(via) >= redirectsMax {
+		return http.ErrUseLastResponse
+	}
+
+	// net/http passes the token on to any port and scheme of the same host, and the body to any host.
+	given := slices.ContainsFunc(c.addresses, func(a string) bool { return address.Same(a, q.URL.Host) })
+	if !given || q.URL.Scheme != via[0].URL.Scheme {
 		return http.ErrUseLastResponse
 	}
 	return nil
@@ -319,7 +329,7 @@ func (c *Client) exchange(ctx context.Context, at string, q *request) (a Answer,
 	}
 	a.Header = r.Header
 	if r.StatusCode >= http.StatusMultipleChoices {
-		e := refusal(r.StatusCode, r.Status, a.Body)
+		e := refusalOf(r, a.Body)
 		a.Uncertain = e.Applied != "no"
 		return a, cmp.Or(c.pin.check(r, e), error(e))
 	}
@@ -343,7 +353,7 @@ func (c *Client) Open(q *http.Request) (io.ReadCloser, error) {
 		err = c.pin.check(r, nil)
 	} else {
 		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // if this fails, the status still describes the error
-		e := refusal(r.StatusCode, r.Status, body)
+		e := refusalOf(r, body)
 		err = cmp.Or(c.pin.check(r, e), error(e))
 	}
 	if err != nil {
@@ -351,6 +361,16 @@ func (c *Client) Open(q *http.Request) (io.ReadCloser, error) {
 		return nil, err
 	}
 	return r.Body, nil
+}
+
+// refusalOf is refusal for a whole response, which may be a redirect that the client has not followed.
+func refusalOf(r *http.Response, body []byte) *Error {
+	e := refusal(r.StatusCode, r.Status, body)
+	if to := r.Header.Get("Location"); to != "" && e.Code == "http" && r.StatusCode < http.StatusBadRequest {
+		e.Message = fmt.Sprintf("%s: the client does not follow this redirect to %.200q; if a replica is there, give the "+
+			"client that address, and use TLS exactly if the replica does", r.Status, to)
+	}
+	return e
 }
 
 // refusal decodes an error response.

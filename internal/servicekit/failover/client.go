@@ -56,6 +56,18 @@ type Config struct {
 	Tokens    func() []string
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
 	CAs       func() *x509.CertPool
+
+	TrustNetwork bool
+}
+
+// ClearTextError is the error of New if the token would travel to Address in clear text. A command replaces its text,
+// which names the fields of Config.
+type ClearTextError struct{ Address string }
+
+// Error implements error.
+func (e *ClearTextError) Error() string {
+	return fmt.Sprintf("client: the token would travel to %s in clear text; set Config.TLS or Config.CAs or, on a network that "+
+		"you trust, Config.TrustNetwork", e.Address)
 }
 
 // New returns a client. It does not connect until the first request.
@@ -64,21 +76,32 @@ func New(config Config) (*Client, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("client: no address")
 	}
+	scheme := "http://"
+	if config.TLS != nil || config.CAs != nil {
+		scheme = "https://"
+	}
+	hasToken := config.Token != "" || config.Tokens != nil // Tokens may return one later
 	for _, a := range addresses {
-		if u, err := url.Parse("http://" + a); err != nil || u.Host != a {
+		u, err := url.Parse(scheme + a)
+		if err != nil || u.Host != a {
 			return nil, fmt.Errorf("client: %q is not a valid address: want HOST:PORT", a)
 		}
+		if hasToken && bearer.Exposes(u) && !config.TrustNetwork {
+			return nil, &ClearTextError{Address: a}
+		}
 	}
+
+	// The transport has no Proxy, so HTTP_PROXY cannot lead a token elsewhere.
 	transport := &bearer.Transport{Tokens: config.Tokens, Transport: &http.Transport{MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial, WriteBufferSize: writeBufferBytes}}
+		IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, TLSHandshakeTimeout: handshakeTimeout,
+		DialContext: config.Dial, WriteBufferSize: writeBufferBytes}}
 	if tokens := []string{config.Token}; config.Tokens == nil {
 		transport.Tokens = func() []string { return tokens }
 	}
-	c := &Client{addresses: addresses, current: addresses[0], scheme: "http://",
-		failed:    map[string]time.Time{},
-		transport: transport, HTTP: &http.Client{CheckRedirect: keepMethod, Transport: transport}}
-	if config.TLS != nil || config.CAs != nil {
-		c.scheme, transport.DialContext = "https://", dialBeneathTLS(config.Dial)
+	c := &Client{addresses: addresses, current: addresses[0], scheme: scheme, failed: map[string]time.Time{}, transport: transport}
+	c.HTTP = &http.Client{CheckRedirect: c.checkRedirect, Transport: transport}
+	if scheme == "https://" {
+		transport.DialContext = dialBeneathTLS(config.Dial)
 	}
 	if config.CAs != nil {
 		transport.DialTLSContext = dialTrusting(transport.DialContext, config.TLS, config.CAs)

@@ -15,6 +15,10 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // closeWait bounds the time for which closing a connection may delay a call whose context is done.
 const closeWait = 10 * time.Millisecond
 
+// handshakeTimeout bounds a TLS handshake. net/http lets a dial outlive its request, so each call to a hung replica would
+// otherwise leave a connection behind. It exceeds attemptTimeoutMax, so that a later attempt can use a slow handshake.
+const handshakeTimeout = 10 * time.Second
+
 // dialBeneathTLS wraps dial, which may be nil, for a transport that adds TLS. The transport closes the connection of a
 // canceled request before it returns, and crypto/tls then waits for up to five seconds to send its alert if the peer has
 // stopped reading. That is the only write deadline that either of them sets.
@@ -41,7 +45,17 @@ func dialTrusting(dial dialFunc, base *tls.Config, cas func() *x509.CertPool) di
 		config := cmp.Or(base.Clone(), new(tls.Config))
 		host, _, _ := net.SplitHostPort(address) // the transport always names a port
 		config.ServerName, config.RootCAs = cmp.Or(config.ServerName, host), cas()
-		return tls.Client(conn, config), nil // the transport performs the handshake
+
+		// The transport does not apply its TLSHandshakeTimeout to the connections of DialTLSContext.
+		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+		defer cancel()
+		secure := tls.Client(conn, config)
+		err = secure.HandshakeContext(ctx)
+		if err != nil {
+			_ = conn.Close() // no request was sent
+			return nil, err
+		}
+		return secure, nil
 	}
 }
 

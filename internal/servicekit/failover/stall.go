@@ -115,7 +115,8 @@ func (c *Client) stream(ctx context.Context, ready, method, path string) (io.Rea
 	return nil, errors.Join(failed...)
 }
 
-// Await sends a request without a timeout to one address, which need not be ready, and returns the response's body.
+// Await sends a request without a timeout to one of the client's addresses, which need not be ready, and returns the
+// response's body.
 func (c *Client) Await(ctx context.Context, at, method, path string) ([]byte, error) {
 	body, err := c.openGuarded(ctx, at, method, path)
 	if err != nil {

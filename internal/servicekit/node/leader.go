@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/bearer"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -143,8 +144,13 @@ func (s *Node) awaitOtherLeader(ctx context.Context, address string) {
 // peerRequest returns an authenticated request to another replica's client address.
 func (s *Node) peerRequest(ctx context.Context, address, method, path string, body []byte) (*http.Request, error) {
 	q, err := http.NewRequestWithContext(ctx, method, s.scheme+"://"+address+path, bytes.NewReader(body))
-	if err == nil {
-		s.transport.Authorize(q)
+	if err != nil {
+		return nil, err
 	}
-	return q, err
+	if s.NeedsToken() && bearer.Exposes(q.URL) && !s.trustNetwork {
+		return nil, NewError("refused", "the token would travel to "+address+" in clear text; give the replicas TLS or, on a "+
+			"network that you trust, --insecure-open-to-everybody (in Go, kvserver.Options.TrustNetwork)")
+	}
+	s.transport.Authorize(q)
+	return q, nil
 }

@@ -46,6 +46,8 @@ type Options struct {
 	DialTLS     func(ctx context.Context, address string) (net.Conn, error)
 	Logger      *slog.Logger
 	Secrets     SecretsFunc // may be nil
+
+	TrustNetwork bool
 }
 
 // Node serves clients through one replica.
@@ -60,15 +62,16 @@ type Node struct {
 	// HostZone is Status.HostZone. Set it before serving.
 	HostZone string
 
-	tokens      func() []string // nil: none is required
-	adminTokens func() []string // nil: every client may administer the cluster
-	secrets     SecretsFunc
-	scheme      string
-	peers       *http.Client      // to the client addresses of other replicas
-	transport   *bearer.Transport // of peers
-	identity    atomic.Pointer[Identity]
-	activity    activity
-	replyDemand demand
+	tokens       func() []string // nil: none is required
+	adminTokens  func() []string // nil: every client may administer the cluster
+	secrets      SecretsFunc
+	scheme       string
+	trustNetwork bool
+	peers        *http.Client      // to the client addresses of other replicas
+	transport    *bearer.Transport // of peers
+	identity     atomic.Pointer[Identity]
+	activity     activity
+	replyDemand  demand
 
 	uploads, longUploads uploadBudget
 }
@@ -76,9 +79,10 @@ type Node struct {
 // New returns the node of a running replica.
 func New(s *server.Server, o Options) *Node {
 	v := &Node{Server: s, Logger: serverenv.EnvOf(s).Log.Wrap(o.Logger), Replies: semaphore.NewWeighted(RepliesBytesMax),
-		Hosts: o.Hosts, tokens: o.Tokens, adminTokens: o.AdminTokens, secrets: o.Secrets, scheme: "http"}
+		Hosts: o.Hosts, tokens: o.Tokens, adminTokens: o.AdminTokens, secrets: o.Secrets, scheme: "http", trustNetwork: o.TrustNetwork}
 	v.transport = &bearer.Transport{Tokens: o.Tokens, Transport: &http.Transport{MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS, DialContext: serverenv.EnvOf(s).DialClients}}
+		IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS, TLSHandshakeTimeout: RequestTime,
+		DialContext: serverenv.EnvOf(s).DialClients}}
 	if o.DialTLS != nil {
 		v.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, RequestTime) // a dial outlives the request that started it

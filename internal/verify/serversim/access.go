@@ -23,11 +23,12 @@ func (w *World) HasFixedSecrets() bool { return w.credentials != nil && !w.Plan.
 
 // ClientConfig returns the settings of a Go client, which convert to a client.Config.
 func (w *World) ClientConfig(dial func(ctx context.Context, network, address string) (net.Conn, error), addresses ...string) failover.Config {
+	plain := w.clientTLS() == nil
 	if w.HasFixedSecrets() {
-		return failover.Config{Addresses: addresses, Dial: dial, Token: w.clientTokens()[0], TLS: w.clientTLS()}
+		return failover.Config{Addresses: addresses, Dial: dial, Token: w.clientTokens()[0], TLS: w.clientTLS(), TrustNetwork: plain}
 	}
 
-	config := failover.Config{Addresses: addresses, Dial: dial, Tokens: w.clientTokens}
+	config := failover.Config{Addresses: addresses, Dial: dial, Tokens: w.clientTokens, TrustNetwork: plain}
 	if c := w.credentials; c != nil && c.cas != nil { // a client gets a new CA together with the new token
 		config.CAs = func() *x509.CertPool { return testca.Pool(c.cas[:c.clientGeneration()+1]...) }
 	}

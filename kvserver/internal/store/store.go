@@ -31,6 +31,7 @@ type Options struct {
 	Changes     *Changes
 	Secrets     node.SecretsFunc // may be nil
 
+	TrustNetwork            bool
 	QuotaBytes, MemoryBytes uint64
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
@@ -51,7 +52,7 @@ type Service struct {
 // New returns the service of a replica whose state machine is a kv.Machine.
 func New(s *server.Server, o Options) *Service {
 	v := &Service{Changes: o.Changes, Node: node.New(s, node.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS,
-		DialTLS: o.DialTLS, Logger: o.Logger, Secrets: o.Secrets, AdminTokens: o.AdminTokens})}
+		DialTLS: o.DialTLS, Logger: o.Logger, Secrets: o.Secrets, AdminTokens: o.AdminTokens, TrustNetwork: o.TrustNetwork})}
 	v.Store = func(ctx context.Context) (keys, bytes, quota uint64) {
 		u := v.Usage(ctx)
 		return uint64(u.Keys), u.Bytes, v.Quota()

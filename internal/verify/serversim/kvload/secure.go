@@ -11,6 +11,7 @@ import (
 // secure adds a process's tokens and TLS to the options of its protocols, as kvd does.
 func (l *workload) secure(p *serversim.Process, o kvserver.Options) kvserver.Options {
 	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(p.Secrets.Status()) }
+	o.TrustNetwork = !p.Secrets.HasTLS()
 	if p.Secrets.AdminTokens() != nil {
 		o.AdminTokens = p.Secrets.AdminTokens
 	}
