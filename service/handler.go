@@ -18,7 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
 
-// Handler returns a handler for your own HTTP server. It serves /v1/call/, /v1/streams/, /v1/sessions and
+// HandlerFor returns a handler for your own HTTP server. It serves /v1/call/, /v1/streams/, /v1/sessions and
 // /v1/openapi.json through this replica and the middleware of [Replica.Use]. It has no route that monitors or
 // administers the cluster, and none from [Replica.Handle]. To mount it under a prefix, use http.StripPrefix.
 //
@@ -29,16 +29,11 @@ import (
 // A browser's EventSource gives up after any error status, so a request for server-sent events that fails only for
 // the moment gets an empty stream instead, and the browser reconnects.
 //
-// Any caller can use a session that was opened through Handler or at the replica's own port, and so read the last reply
-// to another client. The replica warns when Handler serves a session. Use [Replica.HandlerFor] unless you trust all
-// callers.
-func (r *Replica) Handler() http.Handler { return r.HandlerFor(nil) }
-
-// HandlerFor is like [Replica.Handler], but ties each session to the user who has opened it. user returns the identity
-// that your server has authenticated for a request, which must be the same at every replica. It is called concurrently,
-// for each request that opens or uses a session. If it returns "", that request gets status 403.
+// Each session belongs to the user who has opened it. user returns the identity that your server has authenticated for a
+// request, which must be the same at every replica. It is called concurrently, for each request that opens or uses a
+// session. If user is nil or returns "", that request gets status 403; calls without a session are still served.
 //
-// To other users, and at other handlers and ports, such a session does not exist. Sessions get status 409 until all
+// To other users, and at the replica's own port, such a session does not exist. Sessions get status 409 until all
 // members have run together on a release that has HandlerFor, without --max-cluster-version.
 func (r *Replica) HandlerFor(user func(*http.Request) string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -46,12 +41,12 @@ func (r *Replica) HandlerFor(user func(*http.Request) string) http.Handler {
 	})
 }
 
-// mountedKey is the context key of the mount of a request that has come through Handler or HandlerFor.
+// mountedKey is the context key of the mount of a request that has come through HandlerFor.
 type mountedKey struct{}
 
 type mount struct {
 	request *http.Request              // before the middleware
-	user    func(*http.Request) string // nil for Handler
+	user    func(*http.Request) string // may be nil
 }
 
 // sessionUser returns the machine.Call.User for a request that opens or uses a session.
@@ -61,8 +56,8 @@ func (r *Replica) sessionUser(q *http.Request) (uint64, error) {
 		return 0, nil
 	}
 	if m.user == nil {
-		r.warnOfSessions()
-		return 0, nil
+		return 0, node.NewError("forbidden", "a session needs a user, and this handler knows none; call without a session, or "+
+			"give Replica.HandlerFor a function that returns the caller's identity")
 	}
 
 	user := m.user(m.request)
@@ -89,18 +84,6 @@ func (r *Replica) checkUsersInEffect(ctx context.Context) error {
 		"without --max-cluster-version; until then, call without a session")
 }
 
-// sessionWarningPause is the time between the warnings of warnOfSessions.
-const sessionWarningPause = 10 * time.Minute
-
-func (r *Replica) warnOfSessions() {
-	last := r.warnedAt.Load()
-	if (last != nil && time.Since(*last) < sessionWarningPause) || !r.warnedAt.CompareAndSwap(last, new(time.Now())) {
-		return
-	}
-	r.node.Logger.Warn("Replica.Handler serves sessions that belong to no user, so a caller can disturb another's calls " +
-		"and read the last reply; use Replica.HandlerFor")
-}
-
 func isMounted(q *http.Request) bool { return q.Context().Value(mountedKey{}) != nil }
 
 func (r *Replica) serveMounted(w http.ResponseWriter, q *http.Request) {
@@ -121,7 +104,7 @@ func (r *Replica) serveMounted(w http.ResponseWriter, q *http.Request) {
 	r.mounted.ServeHTTP(w, q)
 }
 
-// checkMounted refuses a request that no replica's Handler could serve.
+// checkMounted refuses a request that no replica's HandlerFor could serve.
 func (r *Replica) checkMounted(w http.ResponseWriter, q *http.Request) error {
 	// A ServeMux would redirect an unclean path, to a location without the application's prefix. A route from Handle
 	// takes precedence if it has a host.
@@ -158,7 +141,7 @@ func (r *Replica) awaitSetup(ctx context.Context) bool {
 	}
 }
 
-// failMounted writes an error for a caller of Handler.
+// failMounted writes an error for a caller of a mounted handler.
 func failMounted(w http.ResponseWriter, q *http.Request, err error) {
 	e := *node.ErrorOf(err)
 	e.Leader = "" // the cluster's addresses are not for the application's users

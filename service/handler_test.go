@@ -37,7 +37,7 @@ func TestHandler(t *testing.T) {
 	early := make(chan string, 1)
 	s := *House
 	s.Setup = func(r *service.Replica) error {
-		go func() { early <- serve(r.Handler(), "GET /v1/call/secret", "") }()
+		go func() { early <- serve(r.HandlerFor(nil), "GET /v1/call/secret", "") }()
 		r.Handle("GET /own", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		r.Handle("own.example/", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		r.Use(func(next http.Handler) http.Handler {
@@ -52,7 +52,8 @@ func TestHandler(t *testing.T) {
 		replicas <- r
 		return nil
 	}
-	stop := newLone(t).start(s.Run, "--profile")
+	l := newLone(t)
+	stop := l.start(s.Run, "--profile")
 	r := <-replicas
 	if got := <-early; got != "403 denied\n" {
 		t.Errorf("a request during Setup has missed the middleware: %s", got)
@@ -60,7 +61,7 @@ func TestHandler(t *testing.T) {
 
 	want := func(want, request, body string, header ...string) {
 		t.Helper()
-		if got := serve(r.Handler(), request, body, header...); !strings.HasPrefix(got, want) {
+		if got := serve(r.HandlerFor(nil), request, body, header...); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %.200s, want %s", request, got, want)
 		}
 	}
@@ -68,7 +69,7 @@ func TestHandler(t *testing.T) {
 	want(`200 {"lot":"vase"`, "POST /v1/call/place", `{"lot":"vase","amount":5}`, "Origin", "https://shop.example")
 	want(`422 {"code":"rejected"`, "POST /v1/call/place", `{"lot":"vase","amount":5}`)
 	want(`200 {"entries":[{"index"`, "GET /v1/streams/bids?from=1", "")
-	want(`200 {"session"`, "POST /v1/sessions", "")
+	want(`403 {"code":"forbidden"`, "POST /v1/sessions", "")
 	want("410", "GET /v1/streams/bids?from=1000", "", events...)
 	want("404", "GET /v1/streams/none", "", events...)
 
@@ -81,15 +82,24 @@ func TestHandler(t *testing.T) {
 		want("404", request, "", "Authorization", "Bearer "+token)
 	}
 
-	buffered := http.TimeoutHandler(r.Handler(), time.Hour, "")
+	buffered := http.TimeoutHandler(r.HandlerFor(nil), time.Hour, "")
 	if got := serve(buffered, "GET /v1/streams/bids", "", events...); !strings.Contains(got, "cannot flush") {
 		t.Errorf("a stream through middleware that buffers: %s", got)
 	}
 
-	// A caller that uses the session of the replica's own client costs that client one call at most.
+	// No mounted handler reaches the session of the replica's own client, which holds the reply to this call.
 	must(Place.Call(t.Context(), r.Client(), Offer{Lot: "urn", Amount: 1}))
-	for session := range 20 {
-		serve(r.Handler(), "POST /v1/call/place", "", "Session", fmt.Sprint(session), "Serial", "1000")
+	for session := 1; session < 20; session++ {
+		header := []string{"Session", fmt.Sprint(session), "Serial", "1", "Cookie", "user=eve"}
+		want("403", "POST /v1/call/place", "", header...)
+		if got := serve(r.HandlerFor(userOf), "POST /v1/call/place", "", header...); !strings.HasPrefix(got, "410") {
+			t.Errorf("a user in session %d: %s", session, got)
+		}
+	}
+
+	// A client with the token that uses that session costs the replica's own client one call at most.
+	for session := 1; session < 20; session++ {
+		l.want("", "POST /v1/call/place", "", fmt.Sprint("Session: ", session), "Serial: 1000")
 	}
 	if _, err := Place.Call(t.Context(), r.Client(), Offer{Lot: "urn", Amount: 2}); !errors.Is(err, service.ErrUnknown) {
 		t.Errorf("a call in a session that another client has used: %v", err)
@@ -106,8 +116,6 @@ func TestSessionsBelongToUsers(t *testing.T) {
 	replicas := make(chan *service.Replica, 1)
 	s := *Service
 	s.Setup = func(r *service.Replica) error { replicas <- r; return nil }
-	var log output
-	run := func(ctx context.Context, args []string, out, _ io.Writer) int { return s.Run(ctx, args, out, &log) }
 	l := newLone(t)
 
 	var r *service.Replica
@@ -127,13 +135,13 @@ func TestSessionsBelongToUsers(t *testing.T) {
 	}
 	const open, pay, unknown = "POST /v1/sessions", "POST /v1/call/pay", `410 {"code":"session_unknown"`
 
-	stop := l.start(run, "--max-cluster-version=1")
+	stop := l.start(s.Run, "--max-cluster-version=1")
 	r = <-replicas
 	want("409", "ada", open, "", "")
 	want("409", "ada", pay, "1", "1")
 	stop()
 
-	stop = l.start(run)
+	stop = l.start(s.Run)
 	r = <-replicas
 	eventually(t, "the revision", func() bool { return r.Server().Version().Revision > 0 })
 	want("403", "", open, "", "")
@@ -142,7 +150,7 @@ func TestSessionsBelongToUsers(t *testing.T) {
 	l.want("200", "POST /v1/snapshot", "")
 	stop()
 
-	l.start(run)
+	l.start(s.Run)
 	r = <-replicas
 	want(unknown, "eve", pay, session, "1")
 	want(unknown, "eve", pay, session, "9")
@@ -151,14 +159,6 @@ func TestSessionsBelongToUsers(t *testing.T) {
 	want(unknown, "eve", pay, strings.TrimPrefix(l.session(), "Session: "), "1")
 	want("200 999995", "ada", pay, session, "1")
 	want("200 999990", "ada", pay, session, "2")
-
-	for warnings := range 2 {
-		if got := strings.Count(log.through(t, r), "use Replica.HandlerFor"); got != warnings {
-			t.Errorf("%d warnings, want %d", got, warnings)
-		}
-		serve(r.Handler(), open, "")
-		serve(r.Handler(), open, "")
-	}
 }
 
 func TestAdminToken(t *testing.T) {

@@ -114,7 +114,7 @@ func (c *stackCluster) dial(ctx context.Context, _, address string) (net.Conn, e
 // handlers returns each HTTP handler of a member, by name.
 func (c *stackCluster) handlers(member int) map[string]http.Handler {
 	r := c.replicas[member]
-	return map[string]http.Handler{"the port": c.members[member].handler, "Handler": r.Handler(),
+	return map[string]http.Handler{"the port": c.members[member].handler,
 		"HandlerFor": r.HandlerFor(func(*http.Request) string { return "ada" })}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// mountPath is the prefix under which a process serves Replica.Handler, without a token.
+// mountPath is the prefix under which a process serves Replica.HandlerFor, without a token.
 const mountPath = "/app"
 
 // userHeader names the user of a request to the application, whose sessions then belong to that user.
@@ -30,9 +30,7 @@ func (a application) Serve(running *server.Server, setup *daemon.Setup) (daemon.
 	own := frontend.HTTP
 	mounted := http.StripPrefix(mountPath, a.tap.mounted)
 	frontend.HTTP = http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		if q.Header.Get(userHeader) != "" {
-			http.StripPrefix(mountPath, a.tap.forUsers).ServeHTTP(w, q)
-		} else if strings.HasPrefix(q.URL.Path, mountPath) {
+		if strings.HasPrefix(q.URL.Path, mountPath) {
 			mounted.ServeHTTP(w, q)
 		} else {
 			own.ServeHTTP(w, q)
@@ -83,6 +81,10 @@ func (u *user) useSessionOfAnother(ctx context.Context, slot int) {
 	const path = mountPath + "/v1/call/append"
 	session := fmt.Sprint(opened.Session)
 	thief := pick(u.Random, "eve", "")
-	u.httpWrite(ctx, slot, u.newWrite().expect("session_unknown"), path, "Session", session, "Serial", "2", userHeader, thief)
+	refusal := "session_unknown"
+	if thief == "" {
+		refusal = "forbidden"
+	}
+	u.httpWrite(ctx, slot, u.newWrite().expect(refusal), path, "Session", session, "Serial", "2", userHeader, thief)
 	u.httpWrite(ctx, slot, u.newWrite(), path, "Session", session, "Serial", "1", userHeader, "ada")
 }

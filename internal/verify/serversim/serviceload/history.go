@@ -80,7 +80,6 @@ type tap struct {
 	history    *history
 	local      *service.Client // set once the process serves
 	mounted    http.Handler    // likewise
-	forUsers   http.Handler    // likewise
 	setupFails bool
 
 	busy, closed    atomic.Bool

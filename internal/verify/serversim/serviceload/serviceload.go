@@ -95,8 +95,7 @@ func complete[S any, P state[S]](t *tap, s *service.Service[S]) program {
 			return fmt.Errorf("--slot is %d, or the replica has another server", *slot)
 		}
 		t.local = r.Client()
-		t.mounted = r.Handler()
-		t.forUsers = r.HandlerFor(func(q *http.Request) string { return q.Header.Get(userHeader) })
+		t.mounted = r.HandlerFor(func(q *http.Request) string { return q.Header.Get(userHeader) })
 		if t.load.hasWorker {
 			r.Worker("only", t.work)
 		}
