@@ -20,6 +20,8 @@ import (
 // differs too, they may have chosen another layout of the same value, as for a ring or a cache. Only they know which objects
 // any other type shares. The digest is always that of what they write.
 //
+// If a value gets no correction, and an exported field that had a value comes back as zero, the encoding fails.
+//
 // A correction is the value as if no type in it had methods, with a tagSame for each part that needs no correction.
 
 // isSimple reports whether a type consists of numbers, strings, bytes, times and pointers to the first three. Such a
@@ -172,8 +174,17 @@ func (e *encoder) corrections() (note []byte) {
 
 	previous := 0
 	for _, o := range e.originals {
-		back := o.maskedCopy(writtenAt(encoded, o.offset))
-		if back == nil {
+		written := writtenAt(encoded, o.offset)
+		back, ok := o.readBack(written)
+		if !ok {
+			// Nothing is known about the texts, which may be meant to be encrypted. The snapshot fails when it is read back.
+			continue
+		}
+		if !o.needsCorrection(written, back) {
+			if field := values.DroppedField(o.n.value(o.p), o.n.value(back)); field != "" {
+				e.at = nil // it names the last field that was written, and not this one
+				e.fail("a restore would lose the field %s of %s%s", field, o.n.t, values.DroppedFieldRemedy)
+			}
 			continue
 		}
 
@@ -185,26 +196,21 @@ func (e *encoder) corrections() (note []byte) {
 	return note
 }
 
-// maskedCopy returns what the methods make of what they have written, if that needs a correction, and otherwise nil.
-func (o original) maskedCopy(written []byte) unsafe.Pointer {
-	read := func() (p unsafe.Pointer, ok bool) {
-		p = reflect.New(o.n.t).UnsafePointer()
-		return p, o.n.unmarshal(o.n.methods.tag(), bytes.Clone(written), p) == nil
-	}
+// readBack returns what the methods make of what they have written.
+func (o original) readBack(written []byte) (p unsafe.Pointer, ok bool) {
+	p = reflect.New(o.n.t).UnsafePointer()
+	return p, o.n.unmarshal(o.n.methods.tag(), bytes.Clone(written), p) == nil
+}
 
-	// After an error, nothing is known about the texts, which may be meant to be encrypted. The snapshot fails when it is
-	// read back.
-	back, ok := read()
-	if !ok || o.n.compare(o.p, back) != inTexts {
-		return nil
+// needsCorrection reports whether back, which is the result of readBack, lacks some texts and nothing else.
+func (o original) needsCorrection(written []byte, back unsafe.Pointer) bool {
+	if o.n.compare(o.p, back) != inTexts {
+		return false
 	}
 
 	// Texts that differ each time, such as those that are encrypted in memory, say nothing about a loss.
-	again, ok := read()
-	if !ok || o.n.compare(back, again) != 0 {
-		return nil
-	}
-	return back
+	again, ok := o.readBack(written)
+	return ok && o.n.compare(back, again) == 0
 }
 
 // writtenAt returns what the methods of the value at an offset have written; see appendOwn.

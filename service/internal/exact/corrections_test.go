@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"os"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -361,5 +362,51 @@ func TestAnotherLayoutGetsNoCorrection(t *testing.T) {
 	earlier, _, err := Save(&v, Options{ByFields: true})
 	if b := saveCorrected(t, &v); err != nil || !bytes.Equal(b, earlier) {
 		t.Errorf("the encoding is %q instead of %q; error: %v", b, earlier, err)
+	}
+}
+
+type (
+	// nameOnly has methods for an API, which write only its name.
+	nameOnly struct {
+		Name, Note string
+		Credit     int
+		visits     int
+	}
+	// cachedLength leaves out a field on purpose.
+	cachedLength struct {
+		Name   string
+		Length int `json:"-"`
+	}
+)
+
+func (a nameOnly) MarshalJSON() ([]byte, error)         { return json.Marshal(a.Name) }
+func (a *nameOnly) UnmarshalJSON(text []byte) error     { return json.Unmarshal(text, &a.Name) }
+func (c cachedLength) MarshalJSON() ([]byte, error)     { return json.Marshal(c.Name) }
+func (c *cachedLength) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &c.Name) }
+
+func TestDroppedFieldFailsTheSnapshot(t *testing.T) {
+	type state struct {
+		Accounts map[string]nameOnly
+		Cached   cachedLength
+	}
+	for account, lost := range map[nameOnly]string{
+		{Name: "ada", Credit: 5}:            "Credit",
+		{Name: "ada", Note: "a", visits: 1}: "Note", // it gets no correction, because more than texts differ
+		{Name: "ada", Note: "a"}:            "",
+		{Name: "ada"}:                       "",
+	} {
+		saved := state{map[string]nameOnly{"ada": account}, cachedLength{"bob", 3}}
+		b, _, err := Save(&saved, Options{ByFields: true, Corrects: true})
+		if lost != "" {
+			if err == nil || !strings.Contains(err.Error(), "lose the field "+lost) || !strings.Contains(err.Error(), `json:"-"`) {
+				t.Errorf("%+v: got the error %v", account, err)
+			}
+			continue
+		}
+
+		var got state
+		if err := errors.Join(err, Decode(b, &got)); err != nil || got.Accounts["ada"] != account {
+			t.Errorf("%+v is restored as %+v; error: %v", account, got, err)
+		}
 	}
 }

@@ -192,3 +192,51 @@ func TestMaskedTypeIsRefusedWhateverItHolds(t *testing.T) {
 		}
 	}
 }
+
+type (
+	// credentials has a marshaller for logs.
+	credentials struct {
+		User, Password string
+		Roles          []string
+		Expiry         time.Time
+		Trace          int `json:"-"`
+	}
+	// renamed has methods in both directions, which lose nothing.
+	renamed struct{ Cents int }
+)
+
+func (c credentials) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"User": c.User})
+}
+func (r renamed) MarshalJSON() ([]byte, error)     { return json.Marshal(r.Cents) }
+func (r *renamed) UnmarshalJSON(text []byte) error { return json.Unmarshal(text, &r.Cents) }
+
+func TestFieldThatAMarshallerDropsIsRefused(t *testing.T) {
+	secret := credentials{User: "ada", Password: "hunter2"}
+	for _, c := range []struct {
+		argument values.Pointer
+		lost     string
+	}{
+		{&secret, "Password"},
+		{&map[string][]*credentials{"all": {{User: "bob"}, &secret}}, "Password"},
+		{&[]any{secret}, "Password"},
+		{&credentials{Roles: []string{"admin"}}, "Roles"},
+		{&optional{Text: "unset"}, "Text"},
+		{&credentials{User: "ada", Roles: []string{}, Expiry: time.Time{}.Local(), Trace: 7}, ""},
+		{&[]renamed{{5}, {0}}, ""},
+	} {
+		_, err := values.MarshalArgument(c.argument)
+		if (err != nil) != (c.lost != "") {
+			t.Errorf("%+v: got the error %v", c.argument, err)
+		}
+		if err == nil {
+			continue
+		}
+		if text := err.Error(); !strings.Contains(text, "lose the field "+c.lost) || !strings.Contains(text, `json:"-"`) ||
+			strings.Contains(text, "hunter2") {
+			t.Errorf("%+v: the error must name the field and the remedy, and no value: %v", c.argument, err)
+		}
+	}
+
+	must(values.MarshalResult(&secret)) // a result may hide a field on purpose
+}

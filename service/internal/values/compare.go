@@ -29,7 +29,7 @@ type comparison struct {
 	corrections []correction
 	bytes       int         // in corrections
 	where, why  string      // of the first difference
-	remedy      string      // for a field that embedding has dropped
+	remedy      string      // for a field that embedding or a marshaller has dropped
 	spelling    [][2]string // each json.RawMessage as it was decoded and as it was sent
 
 	path       []step
@@ -123,6 +123,7 @@ func (c *comparison) compare(sent, back reflect.Value) {
 			}
 			if !c.result {
 				c.checkBesideMarshaller(sent)
+				c.checkOwnFields(sent)
 			}
 			c.checkOwnText(sent)
 			return
@@ -271,6 +272,21 @@ func (c *comparison) checkBesideMarshaller(v reflect.Value) {
 		if !v.IsValid() { // the embedded pointer is nil
 			return
 		}
+	}
+}
+
+// checkOwnFields finds an exported field that a struct's own methods do not give back.
+func (c *comparison) checkOwnFields(sent reflect.Value) {
+	if sent.Kind() != reflect.Struct || c.why != "" { // an argument is refused for its first difference
+		return
+	}
+	_, back, err := readBack(sent)
+	if err != nil { // an interface accepts the text even so
+		return
+	}
+	if field := DroppedField(sent, back); field != "" {
+		c.remedy = DroppedFieldRemedy
+		c.differs(fmt.Sprintf("would lose the field %s of %s", field, sent.Type()), correction{})
 	}
 }
 

@@ -285,7 +285,7 @@ func TestChangedStringIsRefusedInAnArgument(t *testing.T) {
 		true: {card("4111111111111111"), twoWay("secret"), twoWay(""), &settings{[]string{"A=1", "PASSWORD=secret"}},
 			map[string]card{"a": "4111111111111111"}, pair{"ada", "secret"}},
 		false: {card("411111*111111111"), twoWay("***"), verbatim("Ada & Bob"), rawText(`{"a": 1}`), sorted{"b", "a"},
-			optional{Text: "unset"}, net.IPv4(192, 0, 2, 1).To4()},
+			optional{}, net.IPv4(192, 0, 2, 1).To4()},
 	} {
 		for _, argument := range arguments {
 			_, err := values.MarshalArgument(&argument)

@@ -53,6 +53,33 @@ func readBack(v reflect.Value) (text []byte, back reflect.Value, err error) {
 	return text, back.Elem(), err
 }
 
+// DroppedField returns the name of an exported field that has a value in sent and is zero in back, or "". back is what
+// the marshallers of sent have made of it. Fields with the tag `json:"-"` are meant to be dropped.
+func DroppedField(sent, back reflect.Value) string {
+	t := sent.Type()
+	if t.Kind() != reflect.Struct || IsStandard(t.PkgPath()) {
+		return ""
+	}
+	for _, f := range FieldsOf(t) {
+		info := t.Field(f.Index)
+		if info.IsExported() && back.Field(f.Index).IsZero() && hasValue(sent.Field(f.Index)) {
+			return info.Name
+		}
+	}
+	return ""
+}
+
+// hasValue reports whether v means anything else than the zero value of its type.
+func hasValue(v reflect.Value) bool {
+	if v.Kind() == reflect.Map || v.Kind() == reflect.Slice {
+		return v.Len() > 0
+	}
+	return !v.IsZero() && !isZero(Open(v)) // the zero time may have a location
+}
+
+// DroppedFieldRemedy ends the error about a DroppedField.
+const DroppedFieldRemedy = "; make its methods write and read that field, or tag the field `json:\"-\"`"
+
 // ReadsBack reports whether decoding the JSON of v gives v again, so that its marshaller has left nothing out.
 func ReadsBack(v reflect.Value) bool {
 	v = Open(v)
