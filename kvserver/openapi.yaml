@@ -818,7 +818,6 @@ components:
         cluster_version: {type: integer, description: The cluster version in effect.}
         supported_version: {type: integer, description: The highest cluster version that the build supports.}
         service_revision: {type: integer, description: The service revision in effect. Only a service has one.}
-        host_zone: {type: string, description: "The time zone of a service, if it comes from the host and is not UTC."}
         keys: {type: integer, format: int64, description: "The number of keys in this replica's state."}
         store_bytes: {type: integer, format: int64, description: "Their size, as the quota counts it."}
         quota_bytes: {type: integer, format: int64, description: The size beyond which writes get quota_exceeded.}

@@ -26,7 +26,7 @@
 //
 // time.Unix returns a time in the local zone, and so can time.Parse and the decoding of an argument. The program must
 // therefore set time.Local, as above, and keep that zone in later builds. A cluster that already has data needs the zone
-// in which it has run. A replica warns in its log and its status if the zone comes from the host and is not UTC.
+// in which it has run. The program refuses to start if the zone comes from the host and is not UTC.
 //
 // Do not assign time.UTC itself: a map key from time.Unix would not be found after a restore.
 //
@@ -58,8 +58,9 @@
 // A marshaller is called even if it has a pointer receiver, and its value is in a map or an interface. The exception is an
 // interface in an argument, where a value arrives as encoding/json writes it, unless it is a struct without exported fields.
 //
-// A [Client] refuses an argument with a string type, or a struct of one string, that does not read back. It can overlook what
-// any other marshaller changes, such as a masked field that is empty or equals another field, and does not check map keys.
+// A [Client] refuses an argument with a string type, or a struct of one string, that does not read back, or with a struct
+// whose exported field has a value and reads back as zero. It can overlook what any other marshaller changes, such as a masked
+// field that is empty or equals another field, and does not check map keys.
 //
 // If Go promotes an embedded type's method, that method skips the struct's other fields, so an argument with data in them is
 // refused. With a promoted marshaller, a result has only what that marshaller writes. With a promoted Unmarshal method, a watch

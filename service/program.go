@@ -160,7 +160,10 @@ func (a *app) Check() (err error) {
 			}
 		}
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return checkZone() // a flag may have set it
 }
 
 // stateDir is the directory of a Durable state, within the data directory.
@@ -188,9 +191,6 @@ func (a *app) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 		c.LogMemoryPercent = 500 // a snapshot is due when the log takes twice the size of the last one
 	}
 	m := c.Machine.(*machine.Machine)
-	if zone := hostZone(); zone != "" {
-		m.Logger.Warn("the time zone comes from the host, and is not UTC. "+node.ZoneAdvice, "zone", zone)
-	}
 	if err := stored.CheckData(check, server.Offline{Dir: c.Dir, SnapshotDir: c.SnapshotDir}, m); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}

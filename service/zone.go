@@ -1,6 +1,8 @@
 package service
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"strings"
 	"time"
@@ -13,26 +15,35 @@ import (
 // localAtInit is the host's zone, unless a package that was initialized before this one has replaced it.
 var localAtInit = time.Local
 
-// hostZone returns the name of the local time zone if that comes from the host and is not UTC, and otherwise "".
-func hostZone() string {
+// checkZone returns an error if the local time zone comes from the host and is not UTC.
+func checkZone() error {
 	if !isFromHost(time.Local, localAtInit, os.Getenv("TZ")) || isUTC(time.Local) {
-		return ""
+		return nil
 	}
-	if name := time.Local.String(); name != unnamedLocal {
-		return name
-	}
-	return describeUnnamedZone("/etc/localtime", time.Now())
+
+	name := hostZoneName(time.Local, "/etc/localtime")
+	return fmt.Errorf(`the time zone comes from the host and is not UTC, so a replay on another host could change the state.
+Set the zone in package main. For a new cluster, add:
+
+	func init() { time.Local = time.FixedZone("UTC", 0) }
+
+A cluster that has data needs the zone in which it has run. If that is the zone of this host, add:
+
+	func init() { zone, err := time.LoadLocation(%q); if err != nil { panic(err) }; time.Local = zone }`, name)
 }
 
-// describeUnnamedZone returns the name of the zone file to which a link leads, or else the offset that now has. It never returns
-// the abbreviation: time.LoadLocation accepts EST, for example, but that zone lacks New York's daylight saving time.
-func describeUnnamedZone(link string, now time.Time) string {
-	target, _ := os.Readlink(link) // it may be a copy, or absent
-	_, name, found := strings.Cut(target, "zoneinfo/")
-	if found && name != "" {
-		return name
+// hostZoneName returns the name of the host's zone for time.LoadLocation, or a placeholder. link is the host's zone file. It
+// never returns the abbreviation: time.LoadLocation accepts EST, for example, but that zone lacks New York's daylight saving time.
+func hostZoneName(local *time.Location, link string) string {
+	path := local.String()
+	if path == unnamedLocal {
+		path, _ = os.Readlink(link) // it may be a copy, or absent
+	} else if !strings.HasPrefix(path, "/") { // TZ has a name rather than a file
+		return path
 	}
-	return now.Format("with the offset -07:00")
+
+	_, name, _ := strings.Cut(path, "zoneinfo/")
+	return cmp.Or(name, "AREA/CITY")
 }
 
 // unnamedLocal is what package time calls the host's zone, unless the variable TZ names it.

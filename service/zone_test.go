@@ -1,8 +1,13 @@
 package service
 
 import (
+	"context"
+	"flag"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 	_ "time/tzdata"
@@ -49,18 +54,72 @@ func TestOnlyAConstantOffsetOfZeroIsUTC(t *testing.T) {
 }
 
 // An operator copies the name into the program, so it must be the host's zone or no zone at all.
-func TestNameOfAnUnnamedZone(t *testing.T) {
-	winter := time.Date(2027, time.January, 4, 0, 0, 0, 0, loadZone(t, "America/New_York"))
+func TestNameOfTheHostsZone(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "localtime")
-	if got := describeUnnamedZone(link, winter); got != "with the offset -05:00" {
-		t.Errorf("without a link: %q", got)
+	for local, want := range map[string]string{
+		"Europe/Berlin": "Europe/Berlin", "/usr/share/zoneinfo/Asia/Tokyo": "Asia/Tokyo", "/etc/zone": "AREA/CITY", "Local": "AREA/CITY",
+	} {
+		if got := hostZoneName(time.FixedZone(local, 3600), link); got != want {
+			t.Errorf("%s, without a link: %q", local, got)
+		}
 	}
 
 	err := os.Symlink("../usr/share/zoneinfo/America/New_York", link)
 	if err != nil {
 		t.Skip(err) // Windows needs a privilege
 	}
-	if got := describeUnnamedZone(link, winter); got != "America/New_York" && filepath.Separator == '/' {
+	if got := hostZoneName(time.FixedZone("Local", -5*3600), link); got != "America/New_York" && filepath.Separator == '/' {
 		t.Errorf("with a link: %q", got)
 	}
+}
+
+const zoneTestVariable = "SEAWORTHY_TEST_ZONE_FROM"
+
+// The zone belongs to a process, so each case runs in one of its own.
+func TestZoneOfTheHostIsRefused(t *testing.T) {
+	if from := os.Getenv(zoneTestVariable); from != "" {
+		startInZoneFrom(t, from)
+	}
+	if runtime.GOOS == "windows" {
+		t.Skip("Go ignores TZ on Windows")
+	}
+	t.Parallel()
+
+	for _, c := range []struct {
+		tz, from string
+		refused  bool
+	}{
+		{"Europe/Berlin", "host", true}, {"Europe/London", "host", true},
+		{"UTC", "host", false}, {"Europe/Berlin", "program", false}, {"Europe/Berlin", "flag", false},
+	} {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestZoneOfTheHostIsRefused$")
+		cmd.Env = append(os.Environ(), "TZ="+c.tz, zoneTestVariable+"="+c.from)
+		cmd.Dir = t.TempDir()
+		output, _ := cmd.CombinedOutput()
+		stored, _ := os.ReadDir(cmd.Dir)
+
+		advised := strings.Contains(string(output), `time.FixedZone("UTC", 0)`) && strings.Contains(string(output), `("`+c.tz+`")`)
+		ran := strings.Contains(string(output), "this replica runs")
+		if advised != c.refused || ran == c.refused || (cmd.ProcessState.ExitCode() != 0) != c.refused || (c.refused && len(stored) > 0) {
+			t.Errorf("%+v: %v, with the files %v:\n%s", c, cmd.ProcessState, stored, output)
+		}
+	}
+}
+
+// startInZoneFrom starts a replica, stops it as soon as it is set up, and exits with its code.
+func startInZoneFrom(t *testing.T, from string) {
+	ctx, stop := context.WithCancel(t.Context())
+	s := &Service[int]{Name: "zoned", Flags: new(flag.FlagSet), Setup: func(*Replica) error { stop(); return nil }}
+	Command(s, "get", func(n *int, _ Entry, _ struct{}) (int, error) { return *n, nil })
+	s.Flags.Func("zone", "", func(name string) error { time.Local = loadZone(t, name); return nil })
+	args := []string{"start", "--id=1", "--dir=data", "--member=1=127.0.0.1:0,127.0.0.1:0"}
+
+	time.Local = localAtInit // the examples have set it
+	switch from {
+	case "program":
+		time.Local = loadZone(t, "Europe/Berlin")
+	case "flag":
+		args = append(args, "--zone=Asia/Tokyo")
+	}
+	os.Exit(s.Run(ctx, args, os.Stdout, os.Stderr))
 }

@@ -18,6 +18,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
+// A service does not start in the host's time zone, unless that is UTC.
+func init() { time.Local = time.FixedZone("UTC", 0) }
+
 type tally struct{ Sum int }
 
 // newTally returns a service that adds skew too, once.

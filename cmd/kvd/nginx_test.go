@@ -17,6 +17,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
+// A service does not start in the host's time zone, unless that is UTC.
+func init() { time.Local = time.FixedZone("UTC", 0) }
+
 // proxied is three replicas of a program behind one nginx.
 type proxied struct {
 	t        *testing.T

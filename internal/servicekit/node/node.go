@@ -59,8 +59,6 @@ type Node struct {
 	Replies *semaphore.Weighted
 	// Store, if the state machine is a key-value store, reports its size for the status. Set it before serving.
 	Store func(context.Context) (keys, bytes, quota uint64)
-	// HostZone is Status.HostZone. Set it before serving.
-	HostZone string
 
 	tokens       func() []string // nil: none is required
 	adminTokens  func() []string // nil: every client may administer the cluster

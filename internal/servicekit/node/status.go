@@ -54,8 +54,6 @@ type Status struct {
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
 	// ServiceRevision is the one in effect. It is zero in the key-value store, and v0.9.0 and earlier do not report it.
 	ServiceRevision uint32 `json:"service_revision,omitempty"`
-	// HostZone names the time zone of a service, if that comes from the host and is not UTC.
-	HostZone string `json:"host_zone,omitempty"`
 	// Tick is the unit of log time, which all members share.
 	Tick time.Duration `json:"tick_ns,omitempty"`
 
@@ -86,12 +84,6 @@ type Status struct {
 	// Activity covers the last five minutes, oldest first. It is included only on request.
 	Activity []Sample `json:"activity,omitempty"`
 }
-
-// ZoneAdvice is the remedy for a Status.HostZone, in the log and on the status page.
-const ZoneAdvice = "On a host in another zone, commands can give other results, also in a replay. Set the zone in the program. " +
-	"A cluster that has data needs the zone in which it has run, such as America/New_York, from a call of time.LoadLocation " +
-	"whose result nothing else uses. For a new one, add: " +
-	`func init() { time.Local = time.FixedZone("UTC", 0) }`
 
 // Disk describes a replica's data directory and snapshots.
 type Disk struct {
@@ -163,8 +155,8 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported, Tick: s.Server.Tick(),
-		ServiceRevision: s.Server.Version().Revision, HostZone: s.HostZone,
-		Keys: keys, StoreBytes: bytes, QuotaBytes: quota,
+		ServiceRevision: s.Server.Version().Revision,
+		Keys:            keys, StoreBytes: bytes, QuotaBytes: quota,
 		SecretsInvalid: !valid, CertificateExpiry: expiry, Divergence: st.Divergence, RefusingWrites: st.RefusingWrites,
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,

@@ -46,6 +46,8 @@ type hallCluster struct {
 	t         *testing.T
 	dir       string
 	audit     bool
+	zone      string // of the hosts
+	today     string // the program on today's library, which has to set that zone itself
 	env       []string
 	members   []string
 	addresses []string
@@ -62,7 +64,10 @@ func (c *hallCluster) restart(i int, program string) {
 	args := []string{"start", "--id", id, "--dir", filepath.Join(c.dir, id), "--compare-interval=100ms"}
 	running, cancel := context.WithTimeout(c.t.Context(), hangTimeout)
 	cmd := exec.CommandContext(running, program, append(args, c.members...)...)
-	cmd.Env = append(os.Environ(), fmt.Sprint("AUDIT=", c.audit))
+	cmd.Env = append(os.Environ(), fmt.Sprint("AUDIT=", c.audit), "TZ="+c.zone)
+	if program == c.today {
+		cmd.Env = append(cmd.Env, "ZONE="+c.zone)
+	}
 	cmd.Env = append(cmd.Env, c.env...)
 	var log bytes.Buffer
 	cmd.Stderr = &log
@@ -127,7 +132,9 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 		t.Run(release.Version, func(t *testing.T) {
 			released := buildHallAt(t, release.Commit)
 			c := &hallCluster{t: t, dir: t.TempDir(), audit: release.Version != "v0.3.0"} // that prints an address in an Entry
-			c.env = []string{"TZ=Europe/Berlin", "ROWS=ab"}
+			c.today = today
+			c.zone = "Europe/Berlin"
+			c.env = []string{"ROWS=ab"}
 			for i := range c.replicas {
 				c.addresses = append(c.addresses, freeAddress(t))
 				c.members = append(c.members, fmt.Sprintf("--member=%d=%s,%s", i+1, freeAddress(t), c.addresses[i]))
@@ -206,22 +213,23 @@ func (c *hallCluster) awaitSnapshots() {
 func (c *hallCluster) checkOnOtherHosts(program string) {
 	t := c.t
 	state := c.ask(0, http.MethodGet, "/v1/call/all")
-	restartAll := func(env ...string) {
+	restartAll := func(zone string, env ...string) {
+		c.zone = zone
 		c.env = env
 		for i := range c.replicas {
 			c.restart(i, program)
 			if got := c.ask(i, http.MethodGet, "/v1/call/all"); !bytes.Equal(got, state) {
-				t.Errorf("with %v, replica %d has the state %.200s, want %.200s", env, i+1, got, state)
+				t.Errorf("in %s with %v, replica %d has the state %.200s, want %.200s", zone, env, i+1, got, state)
 			}
 		}
 	}
-	restartAll("TZ=Europe/Berlin", "ROWS=abc")
+	restartAll("Europe/Berlin", "ROWS=abc")
 
 	// The arguments of an upgraded cluster keep the host's zone, so none may be left to replay in another.
 	for i := range c.replicas {
 		c.ask(i, http.MethodPost, "/v1/snapshot")
 	}
-	restartAll("TZ=America/New_York", "ROWS=abc")
+	restartAll("America/New_York", "ROWS=abc")
 }
 
 // bookSeats books the seats from 1 on until stop is called. booked returns the last one that has been acknowledged.

@@ -22,7 +22,7 @@ func TestTimesInAService(t *testing.T) {
 		for _, zone := range zones {
 			for _, name := range []string{"logged", "snapshotted", "backup"} {
 				t.Run(zone+"/"+name, func(t *testing.T) {
-					t.Setenv("TZ", zone)
+					t.Setenv("ZONE", zone)
 					checkAgenda(t, f, agenda, name)
 				})
 			}

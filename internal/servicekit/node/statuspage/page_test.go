@@ -52,7 +52,6 @@ func TestProblems(t *testing.T) {
 		{func(c *Cluster, _ *node.Status) { c.Own.Events = leaders(10) }, nil},
 		{func(_ *Cluster, s *node.Status) { s.Build, s.Disk = "", nil }, []string{"builds: v2, unknown"}},
 		{func(_ *Cluster, s *node.Status) { s.SupportedVersion = 2 }, []string{"2 supports version 1, replica 3 supports version 2"}},
-		{func(_ *Cluster, s *node.Status) { s.HostZone = "CET" }, []string{"3 takes the time zone CET from its host"}},
 		{func(_ *Cluster, s *node.Status) { s.History = "b-0" }, []string{"not one cluster"}},
 		{func(_ *Cluster, s *node.Status) { s.History = "a-7" }, []string{"not followed the latest recovery"}},
 		{func(_ *Cluster, s *node.Status) { s.Missing, s.Disk.Full = true, true }, []string{"out of disk", "has lost"}},

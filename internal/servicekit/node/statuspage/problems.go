@@ -81,7 +81,6 @@ func (c *Cluster) Problems() []Problem {
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
 		c.checkDigest(&p, name, s)
-		checkZone(&p, name, s)
 		checkQuota(&p, name, s)
 		c.checkSecrets(&p, name, s)
 		checkActivity(&p, name, s.Activity)
@@ -201,12 +200,6 @@ func (c *Cluster) checkDigest(p *problems, name string, s *node.Status) {
 	if c.NoKeys && s.DigestTime >= slowDigest {
 		p.add(warning, name, "keeps commands waiting for", s.DigestTime.String(), "whenever it hashes its state, and therefore",
 			"compares it less often. Give the state a Digest method that returns a hash which each command updates.")
-	}
-}
-
-func checkZone(p *problems, name string, s *node.Status) {
-	if s.HostZone != "" {
-		p.add(warning, name, "takes the time zone", s.HostZone, "from its host.", node.ZoneAdvice)
 	}
 }
 

@@ -1,8 +1,8 @@
-// Command agenda is a service whose answers depend on the zones of the times in its arguments. It sets no time zone, so
-// TZ chooses one. record.sh runs it.
+// Command agenda is a service whose answers depend on the zones of the times in its arguments. record.sh runs it.
 package main
 
 import (
+	"os"
 	"time"
 	_ "time/tzdata"
 
@@ -13,6 +13,17 @@ type Agenda struct {
 	Meetings []time.Time
 	// Guests is keyed by the arguments as they arrive, so a key is found only if its zone has the same address.
 	Guests map[time.Time]int
+}
+
+// ZONE stands for the line with which a program sets its time zone. Without it, the zone comes from the host.
+func init() {
+	if name := os.Getenv("ZONE"); name != "" {
+		zone, err := time.LoadLocation(name)
+		if err != nil {
+			panic(err)
+		}
+		time.Local = zone
+	}
 }
 
 func main() {

@@ -26,6 +26,17 @@ type Seat struct {
 	Audit string
 }
 
+// ZONE stands for the line with which a program sets its time zone. Without it, the zone comes from the host.
+func init() {
+	if name := os.Getenv("ZONE"); name != "" {
+		zone, err := time.LoadLocation(name)
+		if err != nil {
+			panic(err)
+		}
+		time.Local = zone
+	}
+}
+
 func main() {
 	s := &service.Service[Hall]{Name: "hall", New: func() *Hall { return &Hall{Rows: len(os.Getenv("ROWS")), Seats: map[int]*Seat{}} }}
 	service.Command(s, "book", func(h *Hall, e service.Entry, seat int) (Secret, error) {

@@ -19,6 +19,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
+// A service does not start in the host's time zone, unless that is UTC.
+func init() { time.Local = time.FixedZone("UTC", 0) }
+
 type row struct {
 	name string
 	try  func(*replica) string
