@@ -13,8 +13,15 @@ const runBytesMax = 96 << 20
 const tooLargeRemedy = "check that it is the right file, and replay a long run from its repro.json instead of listing its decisions"
 
 // ReadRun is ReadObject for a saved run of the simulator. It refuses a file of more than 96 MiB without reading
-// it, and a pipe once it has exceeded that size.
-func ReadRun(name string) ([]byte, error) { return readObjectUpTo(name, runBytesMax) }
+// it, and a pipe once it has exceeded that size. A run contains its scenario, so it has the limits of ReadScenario on
+// objects and values too; its tape is one value.
+func ReadRun(name string) ([]byte, error) {
+	text, err := readObjectUpTo(name, runBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	return text, checkCounts(name, text)
+}
 
 func readObjectUpTo(name string, bytesMax int64) ([]byte, error) {
 	tooLarge := fmt.Errorf("%s is larger than %d MiB, the limit for its kind of file; %s", name, bytesMax>>20, tooLargeRemedy)

@@ -23,14 +23,19 @@ func ReadScenario(name string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is larger than %d MiB in UTF-8; %s", name, scenarioBytesMax>>20, tooLargeRemedy)
 	}
 
+	return text, checkCounts(name, text)
+}
+
+// checkCounts returns an error if the scenario in a file could take too much memory once it is decoded.
+func checkCounts(name string, text []byte) error {
 	objects, values := countJSON(text)
 	if objects > scenarioObjectsMax {
-		return nil, fmt.Errorf("%s has more than %d decisions, steps and other objects; %s", name, scenarioObjectsMax, tooLargeRemedy)
+		return fmt.Errorf("%s has more than %d decisions, steps and other objects; %s", name, scenarioObjectsMax, tooLargeRemedy)
 	}
 	if values > scenarioValuesMax {
-		return nil, fmt.Errorf("%s has more than %d values; %s", name, scenarioValuesMax, tooLargeRemedy)
+		return fmt.Errorf("%s has more than %d values; %s", name, scenarioValuesMax, tooLargeRemedy)
 	}
-	return text, nil
+	return nil
 }
 
 // countJSON returns the number of objects in JSON, and an upper bound for the number of values within its objects and lists.
