@@ -74,7 +74,7 @@ To create a new cluster from the backup:
 			if err := osfs.SyncDir(filepath.Dir(args[0])); err != nil && !errors.Is(err, os.ErrPermission) {
 				return fmt.Errorf("%s is complete, but may not survive a power loss: %w", args[0], err)
 			}
-			return p.print(p.describeBackup(cmd, args[0], n), fmt.Sprintf("%d bytes in %s", n, args[0]))
+			return p.print(p.describeBackup(cmd, args[0], n), fmt.Sprintf("%d bytes in %s", n, cli.Printable(args[0])))
 		},
 	}
 }
@@ -146,7 +146,7 @@ exits with 1 if the file is damaged, incomplete, not a backup, or from a newer v
 			}
 			b := checkedBackup{args[0], fmt.Sprintf("%016x", uint64(info.Cluster)), uint64(info.Last.Index), info.Bytes}
 			return p.print(b, fmt.Sprintf("%s is intact: cluster %s up to entry %d, %d bytes of state",
-				b.File, b.Cluster, b.Index, b.StateBytes))
+				cli.Printable(b.File), b.Cluster, b.Index, b.StateBytes))
 		},
 	}
 }

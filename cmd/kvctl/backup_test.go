@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -57,4 +58,16 @@ func TestBackupToStandardOutput(t *testing.T) {
 	for _, flag := range []string{"--token-file", "--tls-ca"} {
 		c.want("", exitUsage, "kvctl: "+flag+" cannot be standard input"+anything, "status", flag, "-")
 	}
+}
+
+func TestFileNamesCannotControlTheTerminal(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("file names cannot have control characters")
+	}
+	t.Parallel()
+	c := startCluster(t, 1)
+	file := filepath.Join(t.TempDir(), "a\x1b[8m")
+	c.want("", 0, `\d+ bytes in ".*a\\x1b\[8m"\n`, "backup", file)
+	c.want("", 0, `".*a\\x1b\[8m" is intact.*\n`, "check-backup", file)
+	c.want("", exitUsage, `kvctl: .*a\x{fffd}\[8m already exists\n.*\n`, "backup", file)
 }

@@ -6,9 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"text/tabwriter"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -119,14 +117,6 @@ func parseMember(args []string) (kvapi.Member, error) {
 	return kvapi.Member{ID: ids.ReplicaID(id), Address: args[1], Client: args[2]}, nil
 }
 
-// printable quotes an address that contains control characters, as one added by an older build may.
-func printable(address string) string {
-	if strings.ContainsFunc(address, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return strconv.Quote(address)
-	}
-	return address
-}
-
 // listMembers sends a request whose response lists the members, and prints them.
 func (p *program) listMembers(cmd *cobra.Command, method, path string, body any) error {
 	var all kvapi.Members
@@ -136,7 +126,7 @@ func (p *program) listMembers(cmd *cobra.Command, method, path string, body any)
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "replica\tkind\tpeer address\tclient address")
 	for _, m := range all.Members {
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", m.ID, m.Kind, printable(m.Address), printable(m.Client))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", m.ID, m.Kind, cli.Printable(m.Address), cli.Printable(m.Client))
 	}
 	return w.Flush()
 }

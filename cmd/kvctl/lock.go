@@ -219,7 +219,7 @@ func lockExit(err error, stderr io.Writer) (code int, ok bool) {
 		return 0, false
 	}
 	if e.err != nil {
-		fmt.Fprintf(stderr, "kvctl: %s\n", e.err)
+		fmt.Fprintf(stderr, "kvctl: %s\n", cli.Harmless(e.err.Error()))
 	}
 	if e.die != nil {
 		e.die()

@@ -95,13 +95,13 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 
 // explain returns the text of an error. It adds the remedy where package client cannot know it, such as a flag.
 func explain(err error) string {
-	text := err.Error()
+	text := cli.Harmless(err.Error())
 	refused, _ := errors.AsType[*client.Error](err)
 	status, _ := errors.AsType[*client.StatusError](err)
 	exposed, _ := errors.AsType[*failover.ClearTextError](err)
 	switch {
 	case exposed != nil:
-		return "the token would travel to " + exposed.Address + " in clear text; give the cluster's CA with --tls-ca or, on a " +
+		return "the token would travel to " + cli.Printable(exposed.Address) + " in clear text; give the cluster's CA with --tls-ca or, on a " +
 			"network that you trust, --trust-network"
 	case status != nil && status.Status == kv.StatusFull:
 		return text + "; delete keys, or raise kvd's --quota-bytes or its memory"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,6 +27,12 @@ func TestSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	const lonely = " --dir data --member 1=127.0.0.1:1,127.0.0.1:2"
+	founders := func(n int) (flags string) {
+		for id := 1; id <= n; id++ {
+			flags += fmt.Sprintf(" --member %d=127.0.0.1:%d,127.0.0.1:%d", id, id, 100+id)
+		}
+		return flags
+	}
 	const joiner = "start --print-config --id 1 --join 10.0.0.1:2" + lonely
 	for _, c := range []struct {
 		args, environment, says string
@@ -48,6 +55,10 @@ func TestSettings(t *testing.T) {
 		{joiner + " --admin-token-file " + secret, "", "10.0.0.1:2 in clear text", exitUsage},
 		{joiner + " --token-file " + secret + " --insecure-open-to-everybody", "", "", 0},
 		{joiner, "", "", 0},
+		{"start --print-config --id 1 --dir data" + founders(32), "", "", 0},
+		{"start --print-config --id 1 --dir data" + founders(33), "", "at most 32 voters", exitUsage},
+		{"start --print-config --id 1 --dir " + other + founders(33), "", "", 0}, // a restart, with learners
+		{"start --id 1 --dir data --member 1=\x1b[32m", "", "--member 1=\ufffd[32m: want", exitUsage},
 		{"start --id 2" + lonely, "", "--listen-peers is missing: this replica is not listed in --member", exitUsage},
 		{"start --id 1 --dir data --member 1=0.0.0.0:1,127.0.0.1:2", "", "a wildcard belongs in --listen-peers", exitUsage},
 		{"start --id 1 --member 2=localhost:1,127.0.0.1:3" + lonely, "", "is in use twice", exitUsage},

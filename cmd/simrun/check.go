@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/linearizability/recorded"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -163,7 +164,7 @@ func (p *program) checkFile(name string, o *checkOptions) error {
 
 // judge reads and checks a history, and shows its progress meanwhile.
 func (p *program) judge(name string, in io.Reader, o *checkOptions) (recorded.File, recorded.Judgement, error) {
-	progress := &checkProgress{name: name, in: in}
+	progress := &checkProgress{name: cli.Printable(name), in: in}
 	stop := progress.show(newStatusLine(p.stderr, false))
 	defer stop()
 
@@ -246,6 +247,7 @@ func (a *answerLine) place() string {
 
 // text formats the result for a terminal.
 func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
+	file := cli.Printable(l.File)
 	size := fmt.Sprintf("%d operations on %d keys", l.Operations, l.Keys)
 	switch {
 	case l.Operations == 1:
@@ -255,17 +257,17 @@ func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
 	}
 	switch {
 	case j.Ambiguity != "" || (j.Verdict == linearizability.Ok && l.Observations == 0):
-		return fmt.Sprintf("%s: no verdict; %s\n%s\n", l.File, size, l.Detail)
+		return fmt.Sprintf("%s: no verdict; %s\n%s\n", file, size, l.Detail)
 	case j.Verdict == linearizability.Ok:
 		return fmt.Sprintf("%s: linearizable; %s\n%d answered, of which %d could have been wrong\n",
-			l.File, size, l.Answered, l.Observations)
+			file, size, l.Answered, l.Observations)
 	case j.Verdict == linearizability.Unknown:
-		return fmt.Sprintf("%s: no verdict; %s\n%s", l.File, size, l.stallsText(steps))
+		return fmt.Sprintf("%s: no verdict; %s\n%s", file, size, l.stallsText(steps))
 	case len(l.Answers) == 0:
-		return fmt.Sprintf("%s: not linearizable in the order of its log; %s\n%s\n", l.File, size, l.Detail)
+		return fmt.Sprintf("%s: not linearizable in the order of its log; %s\n%s\n", file, size, l.Detail)
 	}
 
-	text := fmt.Sprintf("%s: not linearizable; %s\n%s:\n", l.File, size, l.claim(j))
+	text := fmt.Sprintf("%s: not linearizable; %s\n%s:\n", file, size, l.claim(j))
 	for _, a := range l.Answers {
 		text += fmt.Sprintf("  %s: %s\n", a.place(), a.Text)
 	}

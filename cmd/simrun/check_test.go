@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -49,5 +51,21 @@ func checkShowsProgress(t *testing.T) {
 	}
 	if last != "\r\x1b[K" {
 		t.Errorf("the line is not cleared: the last output is %q", last)
+	}
+}
+
+func TestFileNamesCannotControlTheTerminal(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "run\x1b[8m")
+	const history = `{"call":1,"return":2,"op":"write","key":"x","value":1}`
+	if err := os.WriteFile(file, []byte(history), 0o600); err != nil {
+		t.Skip(err) // Windows has no such names
+	}
+
+	for _, name := range []string{file, file + ".absent"} {
+		var out strings.Builder
+		run([]string{"check", name}, &out, &out)
+		if !strings.Contains(out.String(), "[8m") || strings.Contains(out.String(), "\x1b") {
+			t.Errorf("the output is %q", &out)
+		}
 	}
 }

@@ -42,15 +42,15 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteC()
-	var internal internalError
-	switch {
-	case err == nil:
+	if err == nil {
 		return p.code
-	case errors.As(err, &internal):
-		fmt.Fprintf(stderr, "simrun: %v\n", err)
+	}
+
+	fmt.Fprintf(stderr, "simrun: %s\n", cli.Harmless(err.Error()))
+	if errors.As(err, new(internalError)) {
 		return campaign.ExitInternal
 	}
-	fmt.Fprintf(stderr, "simrun: %v\nrun '%s --help' for usage\n", err, cmd.CommandPath())
+	fmt.Fprintf(stderr, "run '%s --help' for usage\n", cmd.CommandPath())
 	return campaign.ExitUsage
 }
 

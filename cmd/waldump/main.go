@@ -45,9 +45,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 	case err == nil:
 		return p.code
 	case cli.IsUsage(err):
-		fmt.Fprintf(stderr, "waldump: %v\nrun '%s --help' for usage\n", err, cmd.CommandPath())
+		fmt.Fprintf(stderr, "waldump: %s\nrun '%s --help' for usage\n", cli.Harmless(err.Error()), cmd.CommandPath())
 	default:
-		fmt.Fprintf(stderr, "waldump: %v\n", err)
+		fmt.Fprintf(stderr, "waldump: %s\n", cli.Harmless(err.Error()))
 	}
 	if errors.Is(err, system.ErrOutdated) {
 		return exitRefused

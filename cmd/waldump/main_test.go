@@ -306,3 +306,18 @@ func TestLogOfAnotherDataDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestFileNamesCannotControlTheTerminal(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data\x1b[8m")
+	if err := os.Rename(newDisk(t, true), dir); err != nil {
+		t.Skip(err) // Windows has no such names
+	}
+
+	for _, path := range []string{dir, dir + ".absent"} {
+		var out strings.Builder
+		run([]string{path}, &out, &out)
+		if !strings.Contains(out.String(), "[8m") || strings.Contains(out.String(), "\x1b") {
+			t.Errorf("the output is %q", &out)
+		}
+	}
+}

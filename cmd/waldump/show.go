@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -18,7 +19,7 @@ func (p *program) verify(path string) error {
 		if p.json {
 			return p.line(verdictLine{"verdict", refusal, p.code})
 		}
-		fmt.Fprintf(p.out, "%s: the replica would refuse to start.\n  next       %s\n", path, refusal.Next)
+		fmt.Fprintf(p.out, "%s: the replica would refuse to start.\n  next       %s\n", cli.Printable(path), cli.Harmless(refusal.Next))
 		return nil
 	}
 
@@ -36,14 +37,14 @@ func (p *program) verify(path string) error {
 		if p.json {
 			return p.line(verdictLine{"verdict", v, p.code})
 		}
-		p.verdict(path, v)
+		p.verdict(cli.Printable(path), v)
 		return nil
 	})
 }
 
 // verdict prints a verdict as text.
 func (p *program) verdict(path string, v *wal.Verdict) {
-	say := func(format string, args ...any) { fmt.Fprintf(p.out, format+"\n", args...) }
+	say := func(format string, args ...any) { fmt.Fprintln(p.out, cli.Harmless(fmt.Sprintf(format, args...))) }
 	switch {
 	case v.Start == wal.StartFine:
 		say("%s: no damage found. The replica can start.", path)
@@ -161,7 +162,7 @@ func (p *program) frames(path string, wanted func(*wal.Frame) bool) error {
 			if len(f.Changes) > 0 {
 				text += ": " + strings.Join(f.Changes, "; ")
 			}
-			_, err := fmt.Fprintln(p.out, text)
+			_, err := fmt.Fprintln(p.out, cli.Harmless(text))
 			return err
 		})
 		if err != nil {
@@ -190,7 +191,7 @@ func (p *program) snapshots(path string) error {
 			if f.Unreadable != "" {
 				text += " damaged: " + f.Unreadable
 			}
-			_, err := fmt.Fprintln(p.out, text)
+			_, err := fmt.Fprintln(p.out, cli.Harmless(text))
 			return err
 		})
 		if err != nil {

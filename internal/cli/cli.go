@@ -1,4 +1,4 @@
-// Package cli holds the error handling that this module's commands share.
+// Package cli holds the error handling and the output helpers that this module's commands share.
 package cli
 
 import (

@@ -139,10 +139,10 @@ Exit codes:
 	case err == nil:
 		return 0
 	case cli.IsUsage(err) || cmd == root:
-		log.Print(stderr, fmt.Sprintf("%s: %v\nrun '%s --help' for usage\n", p.Name, err, cmd.CommandPath()))
+		log.Print(stderr, fmt.Sprintf("%s: %s\nrun '%s --help' for usage\n", p.Name, cli.Harmless(err.Error()), cmd.CommandPath()))
 		return ExitUsage
 	}
-	log.Print(stderr, fmt.Sprintf("%s: %v\n", p.Name, err))
+	log.Print(stderr, fmt.Sprintf("%s: %s\n", p.Name, cli.Harmless(err.Error())))
 	if p.StateDir != "" && cmd.Name() == "start" && (errors.Is(err, replica.ErrStateLost) || errors.Is(err, replica.ErrForeignState)) {
 		log.Print(stderr, fmt.Sprintf("see '%s refetch --help'\n", p.Name))
 	}

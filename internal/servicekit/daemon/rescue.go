@@ -62,7 +62,7 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 			}
 			recordName(dir, cluster)
 			fmt.Fprintf(cmd.OutOrStdout(),
-				"%s has the state up to entry %d; start replica %d there with --cluster %s\n", dir, index, first.ID, cluster)
+				"%s has the state up to entry %d; start replica %d there with --cluster %s\n", cli.Printable(dir), index, first.ID, cluster)
 			return nil
 		},
 	}

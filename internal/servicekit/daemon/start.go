@@ -19,6 +19,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/core/quorum"
 	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
@@ -358,6 +359,10 @@ func (o *startOptions) readMembers() (members []core.Member, err error) {
 		if err := add(text); err != nil {
 			return nil, err
 		}
+	}
+	if len(members) > quorum.VotersMax && o.join == "" && !restart {
+		return nil, fmt.Errorf("%d members are given, and a cluster has at most %d voters; list only the founders, and add "+
+			"the others as learners", len(members), quorum.VotersMax)
 	}
 	return members, nil
 }
