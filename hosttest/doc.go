@@ -10,7 +10,7 @@
 //	Sent                       before a message leaves
 //	Synced                     after each sync, before anything that waits for it
 //	Applied, Restored, Ran     after the state machine has changed
-//	Arrived                    when a client's read arrives at a host of package core
+//	Arrived                    when a client's request arrives; a host of package replica leaves out reads
 //	Answered, Refused, Read    before a client gets its answer; a host of package replica calls Replied instead
 //
 // Only the first row is required. Each further row enables more rules, [Cluster.Checked] says what a test has
@@ -37,8 +37,8 @@
 //   - Whole Snapshot: A received snapshot matches its checksum.
 //   - Applied In Order: Each restore and each command is done once, in order, before it is reported. It needs Applied.
 //   - Same State: Digests agree after each command and restore, across replicas and starts. It needs Applied.
-//   - True Outcomes: A success has its own committed entry, and a refused proposal is never proposed or committed
-//     afterwards. It needs Answered and Refused.
+//   - True Outcomes: A success has its own committed entry, and no attempt of a refused proposal is ever committed. It
+//     needs Arrived, Answered and Refused.
 //   - Reads Current: A read is confirmed by an InputRead that follows its arrival, and its state includes its read
 //     index and every success that preceded it. It needs Arrived, Read and Applied.
 //   - Fresh Timeouts: The host supplies a new random number when the core asks for one.

@@ -157,8 +157,22 @@ func TestTagsAfterARefusal(t *testing.T) {
 			s.propose(1, "b")
 			s.Answered(1)
 		}},
-		{"the core has refused", "", func(s *sole) {
+		{"the host passes on the core's refusal, and tries again", "True Outcomes", func(s *sole) {
 			s.Arrived(1)
+			s.propose(1, "a")
+			s.Refused(1)
+			s.elect()
+			s.propose(1, "a")
+		}},
+		{"a Replica refuses, and the host tries again", "", func(s *sole) {
+			s.Arrived(1)
+			s.propose(1, "a")
+			s.Replied(&replica.Answer{Tag: 1, Kind: replica.AnswerRefused})
+			s.elect()
+			s.propose(1, "a")
+			s.Answered(1)
+		}},
+		{"a client's retry is not announced, and neither was its request", "", func(s *sole) {
 			s.propose(1, "a")
 			s.Refused(1)
 			s.elect()
@@ -186,6 +200,62 @@ func TestTagsAfterARefusal(t *testing.T) {
 			s.read(1)
 			s.Refused(1)
 			s.propose(1, "a")
+		}},
+	})
+}
+
+func TestFurtherAttempts(t *testing.T) {
+	// commit leaves a committed request whose client has no answer, at a replica that refuses all further ones.
+	commit := func(s *sole) {
+		s.elect()
+		s.propose(1, "a")
+		s.step(core.Input{Kind: core.InputResign, Tag: 2})
+	}
+	unknown := &replica.Answer{Tag: 1, Kind: replica.AnswerUnknown}
+	refusal := &replica.Answer{Tag: 1, Kind: replica.AnswerRefused}
+
+	runSoleCases(t, []soleCase{
+		{"the last is refused", "True Outcomes", func(s *sole) {
+			s.Arrived(1)
+			commit(s)
+			s.propose(1, "a, with a new timestamp")
+			s.propose(1, "a, with another")
+			s.Refused(1)
+		}},
+		{"the host does not announce its proposals", "True Outcomes", func(s *sole) {
+			commit(s)
+			s.propose(1, "a")
+			s.Refused(1)
+		}},
+		{"the first succeeds", "", func(s *sole) {
+			commit(s)
+			s.propose(1, "a")
+			s.Answered(1)
+		}},
+		{"a client's retry is refused", "", func(s *sole) {
+			s.Arrived(1)
+			commit(s)
+			s.Arrived(1)
+			s.propose(1, "a")
+			s.Refused(1)
+		}},
+		{"another command with the tag is refused", "", func(s *sole) {
+			commit(s)
+			s.propose(1, "b")
+			s.Refused(1)
+		}},
+		{"a host of replica tries again after an unknown outcome", "True Outcomes", func(s *sole) {
+			s.Arrived(1)
+			commit(s)
+			s.Replied(unknown)
+			s.propose(1, "a")
+			s.Replied(refusal)
+		}},
+		{"that may be a client's retry if nothing is announced", "", func(s *sole) {
+			commit(s)
+			s.Replied(unknown)
+			s.propose(1, "a")
+			s.Replied(refusal)
 		}},
 	})
 }

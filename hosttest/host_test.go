@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -155,6 +156,7 @@ type host struct {
 	state    uint64 // a hash of the commands
 	applied  core.Index
 	waiting  map[core.Index]core.Accepted
+	orphans  []core.Proposal
 	reads    []core.ReadReady
 	lastRead uint64
 	buffer   [8]byte
@@ -207,6 +209,13 @@ func (h *host) tick() {
 }
 
 func (h *host) propose() {
+	if len(h.orphans) > 0 {
+		again := core.Input{Kind: core.InputPropose, Proposals: h.orphans}
+		h.orphans = nil
+		h.step(again)
+		return
+	}
+
 	command := binary.BigEndian.AppendUint64(nil, h.Uint64())
 	if h.makes("a proposal's buffer is reused") {
 		command = append(h.buffer[:0], command...)
@@ -294,6 +303,11 @@ func (h *host) answer(out *core.Ready) {
 	if out.LostLeadership && h.makes("unknown outcomes are refusals") {
 		for _, a := range h.waiting {
 			h.optional.Refused(a.Tag)
+		}
+	}
+	if out.LostLeadership && h.makes("orphaned proposals are made again") {
+		for _, index := range slices.Sorted(maps.Keys(h.waiting)) {
+			h.orphans = append(h.orphans, core.Proposal{Tag: h.waiting[index].Tag, Data: []byte("again")})
 		}
 	}
 

@@ -42,8 +42,8 @@ var (
 			"must replace the whole state. A state on disk must be stored atomically with its State.Applied."}
 	trueOutcomes = &rule{"True Outcomes", topicRequests,
 		"Report success only when Ready.Committed has the index and the term that Ready.Accepted gave to that tag. " +
-			"After LostLeadership or a timeout, tell the client that the outcome is unknown. " +
-			"Drop a request from every queue before you refuse it."}
+			"After LostLeadership or a timeout, tell the client that the outcome is unknown, even if the core refuses a " +
+			"further attempt. Drop a request from every queue before you refuse it."}
 	readsCurrent = &rule{"Reads Current", topicRequests,
 		"Answer a read only after Ready.Reads has confirmed its tag, and the state machine has applied that Index. " +
 			"A read must not join an InputRead that precedes its arrival. For a lease read, deliver all elapsed ticks first."}
@@ -87,6 +87,7 @@ const (
 	sawDigestsCompared
 	sawAnswered
 	sawRefused
+	sawProposalArrived
 	sawProposalOrphaned
 	sawArrived
 	sawRead
@@ -121,6 +122,7 @@ var unseen = [situationCount]struct {
 	sawDigestsCompared:     {sameState, "no digests were compared"},
 	sawAnswered:            {trueOutcomes, "Answered was never called"},
 	sawRefused:             {trueOutcomes, "Refused was never called"},
+	sawProposalArrived:     {trueOutcomes, "Arrived has announced no proposal, so one that follows its own refusal would pass"},
 	sawProposalOrphaned:    {trueOutcomes, "no leader stepped down with uncommitted entries"},
 	sawArrived:             {readsCurrent, "Arrived was never called"},
 	sawReadConfirmed:       {readsCurrent, "the core confirmed no read"},
@@ -133,8 +135,9 @@ var unseen = [situationCount]struct {
 // unseenWithReplica replaces those words for a host of package replica. An empty text stands for a call that such a host
 // does not make.
 var unseenWithReplica = map[situation]string{
-	sawAnswered: "Replied got no proposal that had succeeded",
-	sawRefused:  "Replied got no proposal that was refused",
-	sawArrived:  "",
-	sawRead:     "",
+	sawAnswered:        "Replied got no proposal that had succeeded",
+	sawRefused:         "Replied got no proposal that was refused",
+	sawProposalArrived: "",
+	sawArrived:         "",
+	sawRead:            "",
 }
