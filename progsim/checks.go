@@ -42,21 +42,23 @@ func (w *World) which(meets func(*boot) bool) []*machine {
 	return slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return m.current == nil || !meets(m.current) })
 }
 
-// awaitRecovery waits for the checks and then for the calls, and reports whether the run continues.
+// recoveryLimit returns how long the machines may take from now on to recover from the faults, which have ended. A program
+// may refuse to work until its clock has passed every time that it has shown.
+func (w *World) recoveryLimit() time.Duration {
+	return w.patience() + max(0, w.latestWall-w.engine.Now()).Round(time.Second)
+}
+
+// awaitRecovery waits for the starts, the checks and then the calls, and reports whether the run continues.
 func (w *World) awaitRecovery() bool {
-	patience := w.patience()
-	// A program may refuse to work until its clock has passed every time that it has shown.
-	limit := patience + max(0, w.latestWall-w.engine.Now()).Round(time.Second)
-	var err error
-	if !w.awaitWithin(limit, func() bool {
-		err = nil
-		for _, m := range w.machines {
-			err = errors.Join(err, m.unrecovered())
-		}
-		return err == nil
-	}) {
-		w.failLiveness(engine.Recovery, fmt.Sprintf("%v after the faults:\n%v\n%s", limit, err, w.stacks(w.machines...)))
+	// A start that fails meanwhile is followed by another one, until calmFailuresMax ends the run.
+	w.awaitChecks()
+	settled := func() bool { return len(w.which((*boot).mayStillFail)) == 0 }
+	for w.running() && !settled() {
+		w.await(settled)
+		w.awaitChecks()
 	}
+
+	patience := w.patience()
 	w.recovered = true
 	stuck := func(limit time.Duration) []*machine {
 		return w.which(func(b *boot) bool { return len(b.calls) > 0 || b.process.MutexWait() > limit })
@@ -70,18 +72,35 @@ func (w *World) awaitRecovery() bool {
 	return w.running()
 }
 
-// settleTime is how long a machine must have run to count as recovered. It may need that time to add its checks.
-const settleTime = 2 * time.Second
+// awaitChecks waits until all machines are up and their checks pass.
+func (w *World) awaitChecks() {
+	limit := w.recoveryLimit()
+	var err error
+	recovered := w.awaitWithin(limit, func() bool {
+		err = nil
+		for _, m := range w.machines {
+			err = errors.Join(err, m.unrecovered())
+		}
+		return err == nil
+	})
+	if !recovered {
+		w.failLiveness(engine.Recovery, fmt.Sprintf("%v after the faults:\n%v\n%s", limit, err, w.stacks(w.machines...)))
+	}
+}
 
 // unrecovered returns the reason why the machine has not recovered, or nil.
 func (m *machine) unrecovered() error {
 	b := m.current
 	if b == nil || b.isStarting() {
-		return fmt.Errorf("%s keeps restarting", m.name)
+		return fmt.Errorf("%s keeps restarting%s", m.name, m.latestFailure())
 	}
 	if !b.hasStarted() {
 		return fmt.Errorf("%s has never started: its main function is blocked, and has opened no socket and added no call or check%s",
 			b.name, b.hintAtPackageVariables())
+	}
+	if b.staysOffline() {
+		return fmt.Errorf("%s has not started again: it listened in an earlier boot, and now neither listens nor connects%s%s",
+			b.name, m.latestFailure(), b.hintAtPackageVariables())
 	}
 	if !b.returned && len(b.checks) < b.checksMax {
 		return fmt.Errorf("the main function of %s has not reached all its calls of Eventually", b.name)
@@ -141,7 +160,7 @@ func (w *World) shutDown() {
 	for _, m := range w.which((*boot).graceful) {
 		m.current.stop()
 	}
-	stopping := func() []*machine { return w.which(func(b *boot) bool { return b.stopping && !b.stopped }) }
+	stopping := func() []*machine { return w.which((*boot).isStopping) }
 	if !w.await(func() bool { return len(stopping()) == 0 }) {
 		w.failLiveness(engine.NoDeadlock, fmt.Sprintf("the shutdown of %s has not returned within %v\n%s",
 			names(stopping()), patience, w.stacks(stopping()...)))

@@ -156,9 +156,10 @@ func (w *World) restartAfterDiskErrors() {
 	}
 }
 
-// waitsSince reports whether the process's start, one of its calls or a wait for a mutex has lasted since a time.
+// waitsSince reports whether the process's start, its shutdown, one of its calls or a wait for a mutex has lasted since a
+// time, at which the faults had ended.
 func (b *boot) waitsSince(t time.Time) bool {
-	return !b.hasStarted() || (len(b.calls) > 0 && !b.calls[0].After(t)) || b.process.MutexWait() > time.Since(t)
+	return !b.hasStarted() || b.isStopping() || (len(b.calls) > 0 && !b.calls[0].After(t)) || b.process.MutexWait() > time.Since(t)
 }
 
 // fileCallTime is the mean duration of a call that changes a file.
@@ -169,6 +170,7 @@ func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 	b := w.bootOf(p)
 	if b != nil && k.Kind == kernel.Dialed {
 		b.dialed = true
+		b.connected = true
 	}
 	if b == nil || b.site == 0 {
 		return 0

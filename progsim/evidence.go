@@ -54,6 +54,9 @@ func (b *boot) noteFailure(reason string) {
 
 // noteKill precedes the end of the process through a fault.
 func (b *boot) noteKill() {
+	if !b.mayStillFail() {
+		b.earlier.failedAfter = 0
+	}
 	if b.hasRun() || b.returned {
 		clear(b.failures)
 	}

@@ -41,6 +41,7 @@ func (w *World) injectFaults() bool {
 	e.Network.ExpireHalfOpen()
 	e.Logf("all faults have ended")
 	w.restartAfterDiskErrors()
+	w.awaitSlowShutdowns()
 	close(w.calm)
 	return w.running()
 }
@@ -229,7 +230,7 @@ func (w *World) stall(m *machine, conn *streams.Conn, variant int, end *engine.U
 	return "of some streams from and to " + m.name
 }
 
-// shutdownGrace is how long a restart waits for the graceful shutdown before it kills the process.
+// shutdownGrace is how long a restart waits for the graceful shutdowns before it goes on without the slow ones.
 const shutdownGrace = 10 * time.Second
 
 // takeDown kills the machines or, for a restart, first shuts them down.
@@ -250,11 +251,47 @@ func (w *World) takeDown(machines []*machine, s engine.Step, at engine.Hit, end 
 	}
 	deadline := time.Now().Add(shutdownGrace)
 	for _, b := range stopping {
-		for at.Begun(); w.running() && !b.stopped && b.current == b && time.Now().Before(deadline); {
-			time.Sleep(10 * time.Millisecond)
+		for at.Begun(); w.running() && b.isStopping() && time.Now().Before(deadline); {
+			time.Sleep(shutdownPoll)
 		}
-		b.kill(false)
+		if w.running() && b.isStopping() {
+			w.engine.Logf("%s is still shutting down, and boots only after that", b.name)
+			b.downs++
+			go b.bootAfterShutdown()
+		} else {
+			b.kill(false)
+		}
 	}
+}
+
+// shutdownPoll is the interval at which a restart looks whether a shutdown has ended.
+const shutdownPoll = 10 * time.Millisecond
+
+// bootAfterShutdown completes the restart of a process whose shutdown is slow. Killing it would hide a deadlock. It is
+// also too early to report one: a correct shutdown may wait for a peer that is cut off, frozen or down, or for a
+// connection whose other end has vanished.
+func (b *boot) bootAfterShutdown() {
+	for b.world.running() && b.isStopping() {
+		time.Sleep(shutdownPoll)
+	}
+	b.kill(false)
+	b.up()
+}
+
+// awaitSlowShutdowns judges the shutdowns that have outlasted the faults. The workload continues meanwhile, because a
+// shutdown that ends only once the clients have left would never end in production.
+func (w *World) awaitSlowShutdowns() {
+	// One that has just ended still counts, until bootAfterShutdown has replaced the process.
+	stopping := func() []*machine { return w.which(func(b *boot) bool { return b.stopping }) }
+	limit := w.recoveryLimit()
+	if len(stopping()) == 0 || w.awaitWithin(limit, func() bool { return len(stopping()) == 0 }) {
+		return
+	}
+
+	stuck := stopping()
+	w.onset = stuck[0].current.stopBegan
+	w.failLiveness(engine.NoDeadlock, fmt.Sprintf("the shutdown of %s has not returned %v after the faults; it began at %.3f, "+
+		"while the workload was running\n%s", names(stuck), limit, w.onset.Seconds(), w.stacks(stuck...)))
 }
 
 func (b *boot) freeze(change int) {

@@ -39,6 +39,7 @@ type machine struct {
 	cacheRandom  *rand.Rand // decides how long the disk caches failed writes
 	wallAhead    time.Duration
 	hits         map[engine.Kind]int
+	earlier      startRecord
 	usage
 	history
 
@@ -61,12 +62,14 @@ type boot struct {
 	cancel  context.CancelFunc
 	endSpan func()
 
-	returned bool // from main
-	exited   bool
+	returned  bool // from main
+	exited    bool
+	connected bool // to any address, by its own dial
 	// started means that it has called the World, or been seen to run. wakeups is that count when it was last looked at.
 	started           bool
 	wakeups           int
 	stopping, stopped bool
+	stopBegan         time.Duration
 	// mainEndsStop means that its shutdown ends when main returns.
 	mainEndsStop  bool
 	lastDiskError string
@@ -221,6 +224,7 @@ func (b *boot) failed(reason string) {
 		event, _, _ := strings.Cut(reason, lastOutputLabel) // the timeline has that line already
 		w.engine.Logf("%s", event)
 		b.noteFailure(reason)
+		b.recordFailure()
 		if w.isCalm() && !b.mayRefuseToStart() {
 			b.calmFailures++
 		}
@@ -233,11 +237,12 @@ func (b *boot) failed(reason string) {
 	})
 }
 
-// mayRefuseToStart reports whether the process has only just begun, and the faults can still be the reason for a failure:
-// its clock may be behind a time that it has recorded, or a lease may not have expired.
+// mayRefuseToStart reports whether the process began while the faults could still be the reason for a failure: its clock
+// may have been behind a time that it has recorded, or a lease may not have expired.
 func (b *boot) mayRefuseToStart() bool {
 	w := b.world
-	return b.isStarting() && w.engine.Now() < w.latestWall+w.model.TimeScale
+	began := w.engine.Now() - time.Since(b.began)
+	return began < w.latestWall+w.model.TimeScale
 }
 
 // spawn runs the test's code on a goroutine of the process.
@@ -281,6 +286,7 @@ func (b *boot) stop() {
 		return
 	}
 	b.stopping = true
+	b.stopBegan = b.world.engine.Now()
 	b.cancel()
 	if b.terminates() {
 		b.world.engine.Logf("%s shuts down, and gets SIGTERM", b.name)
@@ -304,11 +310,15 @@ func (b *boot) stop() {
 	}
 }
 
+// isStopping reports whether the process is alive, and in a shutdown that has not ended.
+func (b *boot) isStopping() bool { return b.stopping && !b.stopped && b.current == b }
+
 // kill ends the machine's process, if it has one. With vanish, its peers are not notified.
 func (m *machine) kill(vanish bool) {
 	kernel.Outside(func() {
 		if b := m.current; b != nil {
 			b.flush()
+			b.recordStart()
 			b.process.Host.Kill(vanish)
 			b.process.Kill()
 			b.endSpan()

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
@@ -43,6 +44,22 @@ func TestWhatUsersSee(t *testing.T) {
 		t.Errorf("the saved journal is intact: %q", data)
 	}
 	if t.Failed() {
-		t.Logf("%s", out)
+		t.Fatalf("%s", out)
 	}
+
+	t.Run("the printed commands repeat the failure", func(t *testing.T) {
+		printed := regexp.MustCompile(`(seed \d+ violates No Crash)(?s:.*?)for shrinking:\n(.*)\n(.*)\n`).FindStringSubmatch(string(out))
+		if printed == nil {
+			t.Fatalf("no commands follow the violation:\n%s", out)
+		}
+		for _, command := range []string{printed[2], printed[3] + " --out " + cmdline.Quote(tmp)} {
+			replay := exec.CommandContext(t.Context(), "sh", "-c", command)
+			replay.Dir = ".." // a user is rarely in the test's directory
+			replay.Env = cmd.Env
+			again, err := replay.CombinedOutput()
+			if err == nil || !bytes.Contains(again, []byte(printed[1])) || !bytes.Contains(again, []byte("invalid database")) {
+				t.Errorf("%s ends with %v:\n%s", command, err, again)
+			}
+		}
+	})
 }

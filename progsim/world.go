@@ -182,8 +182,8 @@ const machinesMax = 250
 //
 // If main returns an error, the machine restarts a second later, and the run fails if that continues after the faults.
 // A panic or os.Exit fails it at once; see [World.AllowExits]. The run also fails if main blocks permanently before it
-// has opened a socket or added a call or check. What the machine writes to os.Stdout and os.Stderr goes to the timeline,
-// with pointers masked.
+// has opened a socket or added a call or check, or if it has listened on a port in an earlier boot and now stays off the
+// network. What the machine writes to os.Stdout and os.Stderr goes to the timeline, with pointers masked.
 //
 // A machine that has asked signal.Notify for SIGTERM gets it at some restarts and at the end of the run, unless it has
 // called [World.OnShutdown]. It must then return from main, or exit with the code 0 or 143. Either ends its
@@ -264,8 +264,9 @@ func (w *World) Eventually(what string, check func(ctx context.Context) error) {
 }
 
 // OnShutdown adds a step to the graceful shutdown of the caller's machine. The steps run in reverse order, at some
-// restarts and at the end of the run. The run fails if any goroutine of the machine remains 2 minutes after that last
-// shutdown. Once a shutdown has begun, main may return an error. A machine with such steps gets no SIGTERM.
+// restarts and at the end of the run. The run fails if a shutdown has not returned 2 minutes after the faults, or if any
+// goroutine of the machine remains 2 minutes after the last one. Once a shutdown has begun, main may return an error. A
+// machine with such steps gets no SIGTERM.
 func (w *World) OnShutdown(stop func()) {
 	w.onCaller("OnShutdown", stop != nil, func(b *boot) { b.stops = append(b.stops, stop) })
 }

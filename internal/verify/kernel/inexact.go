@@ -59,6 +59,9 @@ func (p *Process) LostSend() []uintptr { return nil }
 // Listens reports whether the process has ever opened a socket, or asked for a signal.
 func (p *Process) Listens() bool { return false }
 
+// UsesUDP reports whether the process has ever opened a UDP socket.
+func (p *Process) UsesUDP() bool { return false }
+
 // Wakeups counts the times at which goroutines of an isolated process have started or woken up.
 func (p *Process) Wakeups() int { return 0 }
 

@@ -23,6 +23,7 @@ type isolation struct {
 	cleanups    []func()
 	// listens means that it has opened a socket, or asked for a signal.
 	listens bool
+	usesUDP bool
 	wakeups int
 	// foreign are channels that it has used and not made.
 	foreign  []*runtime.SimChannel
@@ -223,6 +224,9 @@ func (p *Process) LostSend() []uintptr { return p.lostSend }
 
 // Listens reports whether the process has ever opened a socket, or asked for a signal.
 func (p *Process) Listens() bool { return p.listens }
+
+// UsesUDP reports whether the process has ever opened a UDP socket.
+func (p *Process) UsesUDP() bool { return p.usesUDP }
 
 // Wakeups counts the times at which goroutines of an isolated process have started or woken up.
 func (p *Process) Wakeups() int { return p.wakeups }

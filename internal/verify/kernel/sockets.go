@@ -67,6 +67,7 @@ func openSocket(ctx context.Context, network string, local, remote *net.TCPAddr)
 	p.listens = true
 	switch {
 	case udp:
+		p.usesUDP = true
 		return p.bind(local, remote)
 	case remote == nil:
 		return p.listen(addrPort(local))
