@@ -48,7 +48,7 @@ func TestWhatUsersSee(t *testing.T) {
 	}
 
 	t.Run("the printed commands repeat the failure", func(t *testing.T) {
-		printed := regexp.MustCompile(`(seed \d+ violates No Crash)(?s:.*?)for shrinking:\n(.*)\n(.*)\n`).FindStringSubmatch(string(out))
+		printed := regexp.MustCompile(`(seed \d+ )violates No Crash(?s:.*?)for shrinking:\n(.*)\n(.*)\n`).FindStringSubmatch(string(out))
 		if printed == nil {
 			t.Fatalf("no commands follow the violation:\n%s", out)
 		}
