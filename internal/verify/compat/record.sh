@@ -163,7 +163,7 @@ meet() {
 	for at in "${moments[@]}"; do answer invite "$at"; done
 	answer postpone 7
 }
-in_berlin() { TZ=Europe/Berlin alone agenda "$@"; }
+in_berlin() { TZ=Europe/Berlin ZONE=Europe/Berlin alone agenda "$@"; }
 in_berlin logged --member "$(member 1)"
 meet >/dev/null
 stop 1 KILL
