@@ -44,8 +44,11 @@ type Config[M replica.StateMachine] struct {
 	// answers that it has no cluster, and no member contacts it for a second. That suits only a cluster of one node.
 	Founders []string
 	// Join lists peer addresses at which the node looks for the founders, or for members that can admit it. It may include the
-	// node's own. With Founders, one address is enough, such as that of any founder or of a load balancer, and addresses
-	// that do not answer are harmless.
+	// node's own. With several Founders, the address of one founder is enough, and addresses that do not answer are harmless.
+	//
+	// If a host name has several IP addresses, as a headless Service has, the node asks each of them. A Server.Dial then gets
+	// those IP addresses too, once a node with another Address has answered under the name. If it checks certificates against
+	// the host that it dials, list the founders' own names instead.
 	Join []string
 	// Discover, if set, returns further addresses like those in Join, for example from DNS or gossip. They may be incomplete
 	// or stale. The node calls Discover from one goroutine, up to twice a second while it lacks a cluster, a leader or a
@@ -60,6 +63,8 @@ type Config[M replica.StateMachine] struct {
 
 	// soleFounder is set if Founders had only this node's name. complete empties a list of one name; see sole_founder.go.
 	soleFounder bool
+	// lookUpHost is the resolver, which tests replace.
+	lookUpHost func(ctx context.Context, host string) ([]string, error)
 }
 
 // complete validates c, and fills in its defaults.
@@ -87,6 +92,9 @@ func (c *Config[M]) complete() error {
 		return err
 	}
 
+	if c.lookUpHost == nil {
+		c.lookUpHost = net.DefaultResolver.LookupHost
+	}
 	c.Join = slices.Clone(c.Join)
 	c.Founders = slices.Clone(c.Founders)
 	if len(c.Founders) == 1 {

@@ -9,7 +9,7 @@
 //
 // The first of the Founders founds the cluster once all the others have answered that they have none. A founder that does
 // not answer delays that, and [Node.Await] and the log name it. Every other node only joins. The settings can stay as they
-// are afterwards: no second cluster is founded while any founder still has its directory.
+// are afterwards: no second cluster is founded while any founder still has its directory. List three founders.
 //
 // # Returning
 //
@@ -20,7 +20,7 @@
 //   - A wiped node returns by itself, even without Join: the leader looks for it at its address.
 //   - A removed node returns when it is added or started again. While it keeps running, it stays out.
 //   - A node that restarts at another address keeps its replica.
-//   - If a majority of the voters is wiped, all nodes wait for [Rescue].
+//   - If a majority of the voters is wiped, all nodes wait for [Rescue], and the survivors log the ID that it needs.
 //
 // Every member becomes a voter. Do not change the membership through the server. The addresses that the server reports also
 // hold the names, so use [Node.Members], [Node.Leader] and [Node.Status] instead.

@@ -41,7 +41,7 @@ const (
 	// recallWait replaces foundingWait once a replica has dialed the first founder. It outlasts an exchange that keeps
 	// the replica's node busy.
 	recallWait = exchangeTimeout + 2*askTimeout
-	// adviceWait is how long a node waits for its admission before it mentions a rescue. An election takes less.
+	// adviceWait is how long a node waits for its admission or a leader before it mentions a rescue. An election takes less.
 	adviceWait = 5 * time.Second
 )
 
@@ -102,36 +102,85 @@ func (n *Node[M]) prepareFounder() error {
 	return n.record.save(n.config.Server.Dir)
 }
 
-// noteCluster keeps the node from founding a cluster until it restarts, because the witness belongs to one.
-func (n *Node[M]) noteCluster(witness string) {
+// A witness has shown this node that a cluster exists.
+type witness struct {
+	name        string // empty if the node cannot recognize it again
+	process     uint64
+	description string
+	since       time.Time
+}
+
+// witnessesMax bounds the witnesses that a node can tell apart.
+const witnessesMax = 64
+
+// noteCluster keeps the node from founding a cluster, because the witness belongs to one.
+func (n *Node[M]) noteCluster(w witness) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.witness == "" {
-		n.witness = witness
-		n.witnessed = time.Now()
+	find := func() int {
+		return slices.IndexFunc(n.witnesses, func(other witness) bool { return other.name == w.name })
+	}
+	if find() < 0 && len(n.witnesses) >= witnessesMax {
+		w.name = "" // one witness stands for all further ones
+	}
+
+	at := find()
+	if at >= 0 {
+		n.witnesses[at].process = w.process
+		return
+	}
+	w.since = time.Now()
+	n.witnesses = append(n.witnesses, w)
+}
+
+// forgetWipedWitnesses drops the witnesses that have restarted, and have answered in a round that they have no cluster. A silent
+// one may still have it, and so counts until this node restarts.
+//
+// A sole founder forgets none. It hears from no other founders, so one wiped member says too little about the rest.
+func (n *Node[M]) forgetWipedWitnesses(r *round) {
+	if n.config.soleFounder {
+		return
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.witnesses) > 0 {
+		n.readySince = time.Time{} // other members get their moment again
+	}
+	for _, a := range r.answers {
+		// An answer from the witness's own process may be older than its cluster.
+		n.witnesses = slices.DeleteFunc(n.witnesses, func(w witness) bool {
+			return a.Cluster == 0 && a.Name == w.name && a.Process != w.process
+		})
 	}
 }
 
-func (n *Node[M]) knowsCluster() bool {
+// firstWitness returns the earliest witness, and reports whether there is one.
+func (n *Node[M]) firstWitness() (witness, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.witness != ""
+	if len(n.witnesses) == 0 {
+		return witness{}, false
+	}
+	return n.witnesses[0], true
+}
+
+func (n *Node[M]) knowsCluster() bool {
+	_, known := n.firstWitness()
+	return known
 }
 
 // awaitingCluster says why a node that knows of a cluster is not in it.
 func (n *Node[M]) awaitingCluster() error {
-	n.mu.Lock()
-	witness := n.witness
-	n.mu.Unlock()
+	w, _ := n.firstWitness()
 	return n.withStallAdvice(fmt.Errorf("a cluster exists, but no member has admitted this node yet. It waits for the cluster "+
-		"of %s, which needs a leader for that", witness))
+		"of %s, which needs a leader for that. If no node has that cluster any more, restart this node", w.description))
 }
 
 // withStallAdvice adds the remedy for a lost quorum to a reason, unless the node has only just found its cluster.
 func (n *Node[M]) withStallAdvice(reason error) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if time.Since(n.witnessed) < adviceWait {
+	w, _ := n.firstWitness()
+	if time.Since(w.since) < adviceWait {
 		return reason
 	}
 	return fmt.Errorf("%w. %s", reason, stallAdvice)
@@ -154,7 +203,8 @@ func (n *Node[M]) maybeFound(self *message, r *round) {
 	}
 
 	founders := []*message{self}
-	var silent []string
+	var silent, unreached []string
+	var misaddressed error
 	for _, name := range n.config.Founders[1:] {
 		founder, err := checkFounder(self, name, r)
 		switch {
@@ -163,13 +213,22 @@ func (n *Node[M]) maybeFound(self *message, r *round) {
 			return
 		case founder == nil:
 			silent = append(silent, name)
+		case !founder.isDirect():
+			unreached = append(unreached, name)
+			misaddressed = fmt.Errorf("the founder %q has answered at %q, but not at %q, which it advertises. Its Server.Address "+
+				"must lead the other nodes to it", name, founder.dialed, peerAddress(founder.Address))
 		default:
-			founders = append(founders, founder)
+			founders = append(founders, founder.message)
 		}
 	}
 	if len(silent) > 0 {
 		n.awaitFounders(silent, r.withFailure(fmt.Errorf("it waits for the founders %q, which have not answered. All founders "+
 			"must run at once, be reachable at their addresses, and find each other through Join or Discover", silent)))
+		return
+	}
+
+	if len(unreached) > 0 {
+		n.awaitFounders(unreached, r.withFailure(misaddressed))
 		return
 	}
 
@@ -208,10 +267,10 @@ func (n *Node[M]) hasWaitedSinceReady() bool {
 	return time.Since(n.readySince) >= foundingWait
 }
 
-// checkFounder returns the answer that the founder with that name has given at its own address, or nil if there is none. It
+// checkFounder returns an answer of the founder with that name, at best one from its own address, or nil if there is none. It
 // returns an error if an answer under that name rules out a founding.
-func checkFounder(self *message, name string, r *round) (*message, error) {
-	var direct *message
+func checkFounder(self *message, name string, r *round) (*answerFrom, error) {
+	var best *answerFrom
 	var process uint64
 	for _, a := range r.answers {
 		if a.Name != name {
@@ -230,11 +289,11 @@ func checkFounder(self *message, name string, r *round) (*message, error) {
 		}
 
 		process = a.Process
-		if a.isDirect() {
-			direct = a.message
+		if best == nil || a.isDirect() {
+			best = &a
 		}
 	}
-	return direct, nil
+	return best, nil
 }
 
 func errOtherFounders(m *message) error {
@@ -306,9 +365,9 @@ func (n *Node[M]) found(f *founding) {
 		}
 
 		if f == nil {
-			n.config.Server.Logger.Warn("this node has found no cluster, and founds a new one as its only voter", "name", n.config.Name)
+			n.config.Server.Logger.Info("this node has found no cluster, and founds a new one as its only voter", "name", n.config.Name)
 		} else {
-			n.config.Server.Logger.Warn("no founder has a cluster, so this node founds a new one", "name", n.config.Name,
+			n.config.Server.Logger.Info("no founder has a cluster, so this node founds a new one", "name", n.config.Name,
 				"voters", max(len(c.Founding), 1))
 		}
 		n.sole.founded.Store(f == nil)

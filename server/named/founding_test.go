@@ -38,6 +38,7 @@ func (w *network) config(name, host, dir string) Config[*register] {
 	w.to["all:1"] = append(w.to["all:1"], c.Server.Address)
 	c.Server.Address = host + ":1"
 	c.Server.Dial = w.dial
+	c.lookUpHost = func(context.Context, string) ([]string, error) { return nil, errors.New("no such host") }
 	return c
 }
 
@@ -158,6 +159,7 @@ func TestFoundersWaitForEachOther(t *testing.T) {
 			first.Server.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 			a, b := start(t, first), start(t, w.founder("b", first.Join...))
 			awaitReason(t, a, `waits for the founders ["c"]`)
+			awaitLog(t, &logged, "which have not answered")
 			awaitReason(t, b, `the first founder "a", which waits for ["c"]`)
 
 			c, further := start(t, w.founder("c", first.Join...)), start(t, w.founder("d", first.Join...))
@@ -167,7 +169,7 @@ func TestFoundersWaitForEachOther(t *testing.T) {
 					t.Errorf("%s has replica %d", n.config.Name, id)
 				}
 			}
-			if text := logged.String(); !strings.Contains(text, "which have not answered") || !strings.Contains(text, "voters=3") {
+			if text := logged.String(); !strings.Contains(text, "voters=3") {
 				t.Errorf("the first founder has logged:\n%s", text)
 			}
 			if strings.Contains(logged.String(), "may found a second cluster") {
@@ -320,8 +322,10 @@ func TestWipedMajorityWaitsForRescue(t *testing.T) {
 	awaitReason(t, a, `the cluster of "c"`)
 	awaitReason(t, c, `the voters ["a" "b"] have lost their directories`)
 
+	id := awaitRescueID(t, c)
+	awaitReason(t, c, "rescue ID is "+id)
 	w.stop(c)
-	check(t, Rescue(c.config.Server.Dir))
+	wantRescue(t, c, id, true)
 	wantValue(t, "old", a, b, w.restart(c, "c", c.config.Server.Dir))
 }
 

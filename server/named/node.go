@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	// ErrNotMember means that the node has not joined yet, is catching up, or was removed. The request had no effect.
-	// The error also matches server.ErrNotLeader.
+	// ErrNotMember means that the node has not joined yet, is catching up, was removed, or has met a second cluster. The
+	// request had no effect. The error also matches server.ErrNotLeader.
 	ErrNotMember error = notMember{}
 	// ErrRemoved means that the node was removed while it ran, and stays out until it is added or restarted. The error also
 	// matches [ErrNotMember].
@@ -50,18 +50,20 @@ type Node[M replica.StateMachine] struct {
 	replicaCalled atomic.Bool // a replica has dialed the node while it had none
 
 	readySince     time.Time // since when all rounds have permitted a founding; only watchPeers uses it
+	stall          stall     // only watchPeers uses it
 	warnOfStranger sync.Once // see serve
 
 	addresses  addressBook
 	sole       soleFounding
+	others     otherClusters
 	leadership leadershipFeed
 
 	mu        sync.Mutex
 	record    record
 	current   *running[M] // nil before the first replica, and after a removal
 	attempt   uint64      // see message
-	witness   string      // describes a node that has shown a cluster since Start; this node must then found none
-	witnessed time.Time   // when it has done so
+	witnesses []witness   // the nodes that have shown a cluster since Start, the earliest first; this node must then found none
+	conflict  error       // why the node refuses requests although its replica serves; see weighOtherClusters
 	awaits    []string    // the founders that have delayed this node's latest attempt to found a cluster
 	why       error       // why the node does not serve
 	failure   error       // why its latest replica has stopped
@@ -86,6 +88,7 @@ func Start[M replica.StateMachine](c Config[M]) (_ *Node[M], err error) {
 
 	n := &Node[M]{config: c, process: rand.Uint64(), done: make(chan struct{}), turn: make(chan struct{}, 1),
 		why: errors.New("it has not joined a cluster yet")}
+	n.others.founders = map[string]string{}
 	n.joining.Store(true)
 	n.leadership.init()
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
@@ -105,6 +108,7 @@ func (n *Node[M]) run(lock io.Closer) {
 	workers.Go(n.watchReplica)
 	workers.Go(n.watchPeers)
 	workers.Go(n.watchLeadership)
+	workers.Go(n.logReasons)
 	<-n.ctx.Done()
 	_ = n.config.Server.Listener.Close()
 	workers.Wait()
@@ -118,7 +122,8 @@ func (n *Node[M]) run(lock io.Closer) {
 // that returns has new ones.
 //
 // Replica returns [ErrNotMember] until a leader has confirmed, since the node started, that the replica is a voter and has
-// caught up. Once the node learns of its removal, it closes the server, and Replica returns [ErrRemoved].
+// caught up. Once the node learns of its removal, it closes the server, and Replica returns [ErrRemoved]. It also
+// returns ErrNotMember while a founder serves another cluster, unless a majority of the founders is in this node's.
 func (n *Node[M]) Replica() (s *server.Server, machine M, err error) {
 	r, err := n.serving()
 	if err != nil {
@@ -135,6 +140,9 @@ func (n *Node[M]) serving() (*running[M], error) {
 	defer n.mu.Unlock()
 	if n.current == nil || !n.current.serves.Load() {
 		return nil, n.notMemberLocked()
+	}
+	if n.conflict != nil {
+		return nil, fmt.Errorf("%w: %v", ErrNotMember, n.conflict)
 	}
 	return n.current, nil
 }
@@ -218,15 +226,27 @@ func (n *Node[M]) withTurn(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// explain records why the node does not serve, and logs each new reason.
+// explain records why the node does not serve.
 func (n *Node[M]) explain(why error) {
 	n.mu.Lock()
-	repeated := n.why.Error() == why.Error()
+	defer n.mu.Unlock()
 	n.why = why
-	n.mu.Unlock()
+}
 
-	if !repeated && n.ctx.Err() == nil {
-		n.config.Server.Logger.Info("this node does not serve", "name", n.config.Name, "reason", why)
+// logReasons logs why the node does not serve. It only samples the reason, because an ordinary start passes through several
+// within a moment.
+func (n *Node[M]) logReasons() {
+	var logged string
+	for sleep(n.ctx, reasonInterval) {
+		_, why := n.serving()
+		if !errors.Is(why, ErrNotMember) {
+			logged = ""
+			continue
+		}
+		if why.Error() != logged {
+			logged = why.Error()
+			n.config.Server.Logger.Info("this node does not serve", "name", n.config.Name, "reason", why)
+		}
 	}
 }
 
@@ -235,6 +255,8 @@ const (
 	// has a reason to.
 	pollInterval   = 100 * time.Millisecond
 	searchInterval = 500 * time.Millisecond
+	// reasonInterval is how often a node logs why it does not serve, if that has changed.
+	reasonInterval = 2 * time.Second
 	// retryMin is the first pause of a call that waits. Later ones grow to searchInterval.
 	retryMin = 20 * time.Millisecond
 )

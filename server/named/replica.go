@@ -56,6 +56,10 @@ func (n *Node[M]) resume() (err error) {
 	if err != nil {
 		return err
 	}
+	err = n.checkRescuedFounder()
+	if err != nil {
+		return err
+	}
 
 	err = n.startReplica(n.record, n.config.replica(n.record))
 	if mayBeRemoved(n.record, err) {
@@ -208,6 +212,7 @@ func (n *Node[M]) advance(ctx context.Context, r *running[M]) {
 	}
 	n.addresses.noteMembers(&status.Configuration)
 	n.warnOfSoleFounder(&status.Configuration)
+	n.weighOtherClusters(&status)
 	if provesRemoved(&status, id) {
 		n.giveUp(r, errRemoved)
 		return

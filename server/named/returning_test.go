@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -90,7 +89,10 @@ func returnHalfway(t *testing.T, w *network) *Node[*register] {
 func TestRescueOfAReturningNode(t *testing.T) {
 	t.Parallel()
 	for name, rescue := range map[string]func(dir string) error{
-		"named": Rescue,
+		"named": func(dir string) error {
+			_, err := Rescue(dir, must(storedRescueID(dir)))
+			return err
+		},
 		"server": func(dir string) error {
 			for _, path := range must(filepath.Glob(filepath.Join(dir, replicaPrefix+"*", raftName))) {
 				_, _ = server.Rescue(path, nil) // it refuses the empty one
@@ -103,31 +105,20 @@ func TestRescueOfAReturningNode(t *testing.T) {
 			w := newNetwork(t)
 			b := returnHalfway(t, w)
 			dir := b.config.Server.Dir
+			id := must(storedRescueID(dir))
 			check(t, rescue(dir))
+			b.config.Founders = []string{"b"}
 
 			for range 2 { // the second start finds no rescue, and must keep the choice
 				b = w.restart(b, "b", dir)
 				wantValue(t, "old", b)
-				if Rescue(dir) == nil {
+				if _, err := Rescue(dir, id); err == nil {
 					t.Error("a running node was rescued")
 				}
 				w.stop(b)
+				wantRescue(t, b, id, false)
 			}
 		})
-	}
-}
-
-func TestRescueNeedsAReplica(t *testing.T) {
-	mistyped := filepath.Join(t.TempDir(), "mistyped")
-	err := Rescue(mistyped)
-	if _, created := os.Stat(mistyped); !errors.Is(err, fs.ErrNotExist) || created == nil {
-		t.Errorf("a missing directory: %v; afterwards: %v", err, created)
-	}
-
-	c := newConfig("a", t.TempDir())
-	check(t, start(t, c).Close())
-	if err := Rescue(c.Server.Dir); !errors.Is(err, server.ErrDirectory) {
-		t.Errorf("a node that has never joined: %v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package named
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ func (n *Node[M]) watchPeers() {
 	for more := true; more; more = sleep(n.ctx, searchInterval) {
 		r := n.running()
 		if r == nil {
+			n.stall = stall{}
 			if n.joining.Load() {
 				n.findCluster()
 			}
@@ -26,15 +28,22 @@ func (n *Node[M]) watchPeers() {
 		}
 
 		status, err := r.Status(n.ctx)
+		if err != nil { // watchReplica handles that
+			continue
+		}
+
+		n.watchStall(r, &status)
 		switch {
-		case err != nil: // watchReplica handles that
 		case status.Leader == status.ID:
 			n.recall(&status)
 			n.findMembers(r, &status)
-		case status.Leader == 0 || status.Silence > askTimeout:
+		case lacksLeader(&status):
 			n.addresses.noteMembers(&status.Configuration)
 			n.findLeader(r, &status)
-		case r.serves.Load(): // a follower that lacks nothing
+		case r.serves.Load():
+			if !n.hasMostFounders(&status) { // they may be in another cluster; see other_clusters.go
+				n.askAll()
+			}
 		case status.Disk.Full:
 			n.freeSpace(r)
 		default:
@@ -48,6 +57,7 @@ func (n *Node[M]) findCluster() {
 	waited := n.hasWaitedForMembers()
 	self := n.describe(kindAsk)
 	round := n.askAll()
+	n.forgetWipedWitnesses(round)
 
 	var first *message // the first answer from a cluster that this node could join
 	var admitting []string
@@ -87,7 +97,15 @@ func (n *Node[M]) findCluster() {
 
 // mayBeAdmittedBy reports whether the sender can grant this node's join.
 func (n *Node[M]) mayBeAdmittedBy(sender *message) bool {
+	if n.hasOwnAddress(sender) { // the join would reach this node itself
+		return false
+	}
 	return sender.Serves || (sender.AdmitsFounders && n.config.isFounder(n.config.Name))
+}
+
+// hasOwnAddress reports whether another node advertises this one's address, as all do that default to a wildcard.
+func (n *Node[M]) hasOwnAddress(other *message) bool {
+	return peerAddress(other.Address) == peerAddress(n.config.Server.Address)
 }
 
 // findLeader asks all nodes that this one knows of whether r was removed, and where its peers are. It also brings in the
@@ -123,7 +141,7 @@ func (n *Node[M]) findLeader(r *running[M], status *server.Status) {
 		// A restarted learner may have another address, which maybeRelocate updates.
 		n.joinAt(admitting[rand.N(len(admitting))])
 	case !r.serves.Load() && n.running() == r:
-		n.explain(awaitingLeader(status, wiped))
+		n.explain(n.awaitingLeader(status, wiped))
 	}
 }
 
@@ -137,10 +155,10 @@ func (n *Node[M]) isNeededVoter(status *server.Status, name string) bool {
 }
 
 // awaitingLeader says which voters a replica without a leader lacks. wiped names those that have answered without a replica.
-func awaitingLeader(status *server.Status, wiped []string) error {
+func (n *Node[M]) awaitingLeader(status *server.Status, wiped []string) error {
 	if len(wiped) > 0 {
-		return fmt.Errorf("it is waiting for a leader, and the voters %q have lost their directories. %s",
-			slices.Compact(slices.Sorted(slices.Values(wiped))), stallAdvice)
+		return fmt.Errorf("it is waiting for a leader, and the voters %q have lost their directories. %s. This "+
+			"node's rescue ID is %s", slices.Compact(slices.Sorted(slices.Values(wiped))), stallAdvice, n.stall.rescueID)
 	}
 
 	var absent []string
@@ -156,10 +174,6 @@ func awaitingLeader(status *server.Status, wiped []string) error {
 	return fmt.Errorf("it is waiting for a leader, and has no connection to the voters %q. If they have moved, Join, Discover "+
 		"or Add must supply their addresses", absent)
 }
-
-const stallAdvice = "If half of the voters or more have lost their directories, stop all nodes, call named.Rescue for the " +
-	"survivor with the most data, and start it. Then empty the other directories, and start those nodes. If the cluster " +
-	"has never served, empty them all instead"
 
 // findMembers has a leader ask all nodes that it knows of, while it lacks a member or a founder. A node that is asked learns
 // where the cluster is; see meet. That brings back the node whose address all nodes have as Join, because its own Join leads
@@ -192,8 +206,10 @@ func (n *Node[M]) findMembers(r *running[M], status *server.Status) {
 // meet notes what a message from a node with the same ClusterName shows.
 func (n *Node[M]) meet(sender *message) {
 	if sender.Cluster != 0 {
-		n.noteCluster(fmt.Sprintf("%q at %q", sender.Name, peerAddress(sender.Address)))
+		n.noteCluster(witness{name: sender.Name, process: sender.Process,
+			description: fmt.Sprintf("%q at %q", sender.Name, peerAddress(sender.Address))})
 	}
+	n.noteOtherCluster(sender)
 
 	// A node without Founders and Join waits until it is added, so it must not follow whoever has asked it.
 	switch {
@@ -207,9 +223,13 @@ func (n *Node[M]) meet(sender *message) {
 
 // A round is the result of asking all known addresses once.
 type round struct {
-	answers []answerFrom // without the node's own
-	asked   []string
-	failure error // of the first address that has not answered
+	answers  []answerFrom // without the node's own
+	asked    []string
+	indirect []string // the asked addresses at which a node with another address has answered, or this one
+	failure  error    // of the first address that has not answered
+	// lookupFailure is like failure, for the IP addresses of host names. It does not delay a sole founder, because a name
+	// may have addresses at which no node listens, as localhost has for IPv6.
+	lookupFailure error
 }
 
 // An answerFrom is an answer, and the address that was dialed for it.
@@ -223,16 +243,19 @@ func (a answerFrom) isDirect() bool { return a.dialed == peerAddress(a.Address) 
 
 // withFailure adds the round's failure to a reason, because a refused certificate or ClusterName may be its cause.
 func (r *round) withFailure(reason error) error {
-	if r.failure == nil {
+	failure := cmp.Or(r.failure, r.lookupFailure)
+	if failure == nil {
 		return reason
 	}
-	return fmt.Errorf("%w (%w)", reason, r.failure)
+	return fmt.Errorf("%w (%w)", reason, failure)
 }
 
 // askAll asks the nodes in Config.Join and Config.Discover, and those in the address book.
 func (n *Node[M]) askAll() *round {
 	r := new(round)
-	n.askEach(r, slices.Concat(n.config.Join, n.discover(), n.addresses.all()))
+	given := slices.Concat(n.config.Join, n.discover())
+	r.failure = n.askEach(r, slices.Concat(given, n.addresses.all()))
+	r.lookupFailure = n.askEach(r, n.lookUpAll(r, given))
 
 	// A founder may have answered through a load balancer, and a seed knows where the first founder or a member is.
 	var referrals []string
@@ -244,7 +267,8 @@ func (n *Node[M]) askAll() *round {
 			referrals = append(referrals, a.FirstFounder, a.Member)
 		}
 	}
-	n.askEach(r, slices.DeleteFunc(referrals, func(address string) bool { return address == "" }))
+	failure := n.askEach(r, slices.DeleteFunc(referrals, func(address string) bool { return address == "" }))
+	r.failure = cmp.Or(r.failure, failure)
 	return r
 }
 
@@ -257,8 +281,9 @@ func (n *Node[M]) discover() []string {
 	return n.config.Discover(ctx)
 }
 
-// askEach asks those addresses at once that the round has not asked yet, and adds the results to it.
-func (n *Node[M]) askEach(r *round, addresses []string) {
+// askEach asks those addresses at once that the round has not asked yet, and adds their answers to it. It returns the first
+// failure.
+func (n *Node[M]) askEach(r *round, addresses []string) (failure error) {
 	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
 	addresses = slices.DeleteFunc(addresses, func(a string) bool {
 		return a == peerAddress(n.config.Server.Address) || slices.Contains(r.asked, a)
@@ -274,12 +299,24 @@ func (n *Node[M]) askEach(r *round, addresses []string) {
 	asking.Wait()
 
 	for i, address := range addresses {
-		switch {
-		case errs[i] == nil && answers[i].Process != n.process:
-			n.meet(answers[i])
-			r.answers = append(r.answers, answerFrom{answers[i], peerAddress(address)})
-		case errs[i] != nil && r.failure == nil:
-			r.failure = fmt.Errorf("cannot ask %q: %w", address, errs[i])
+		if errs[i] != nil {
+			failure = cmp.Or(failure, fmt.Errorf("cannot ask %q: %w", address, errs[i]))
+			continue
 		}
+
+		answer := answerFrom{answers[i], peerAddress(address)}
+		if !answer.isDirect() {
+			r.indirect = append(r.indirect, answer.dialed)
+		}
+		if answer.Process == n.process {
+			continue
+		}
+		if n.hasOwnAddress(answer.message) {
+			failure = cmp.Or(failure, fmt.Errorf("%q advertises %q, as this node does; give each node a Server.Address at which "+
+				"the others reach it", answer.Name, peerAddress(answer.Address)))
+		}
+		n.meet(answer.message)
+		r.answers = append(r.answers, answer)
 	}
+	return failure
 }

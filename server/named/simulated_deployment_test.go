@@ -30,8 +30,10 @@ import (
 //	IDs          a replica runs on only one disk
 //	Deployments  no node joins another deployment's cluster, or reads its data
 //	Durability   no acknowledged write is lost, nor is the imported state
+//	Rescue       an ID that stays in the settings of all nodes rescues one directory, once
 //
-// After the faults, a founding that waits must say for whom, and in the end every node votes.
+// After the faults, a founding that waits must say for whom, and in the end every node votes. Some seeds then lose all
+// directories but one, once or twice.
 func TestSimulatedProgramDeployment(t *testing.T) {
 	progsim.Run(t, testsize.Pick(20, 200), func(w *progsim.World) {
 		w.With("posix")
@@ -62,6 +64,7 @@ const (
 	joinAll      discovery = "all"      // Join has the DNS names of all nodes
 	joinSeed     discovery = "seed"     // Join has the DNS name of one founder, which need not be the first
 	joinBalancer discovery = "balancer" // Join has one address, which leads to any node
+	joinHeadless discovery = "headless" // Join has one name, which has the addresses of all nodes and leads each to itself
 	byDiscover   discovery = "discover" // Discover returns some addresses, and some stale ones
 	byAddEvents  discovery = "add"      // each node passes the addresses of the others to Add
 )
@@ -97,11 +100,12 @@ type deployment struct {
 	cluster    core.ClusterID // the one that has acknowledged a write, unless manyWipes is set
 	acked      map[core.ClusterID]core.Index
 	replicaRan map[string]*podDisk // by the name of the replica's directory
+	rescues    []*rescue
 }
 
 func (s *site) deploy(domain, clusterName string) *deployment {
 	d := &deployment{site: s, domain: domain, clusterName: clusterName, stableNames: rand.N(3) == 0,
-		discovery: []discovery{joinAll, joinSeed, joinBalancer, joinBalancer, byDiscover, byAddEvents}[rand.N(6)],
+		discovery: []discovery{joinAll, joinSeed, joinBalancer, joinHeadless, byDiscover, byAddEvents}[rand.N(6)],
 		acked:     map[core.ClusterID]core.Index{}, replicaRan: map[string]*podDisk{}}
 	founders := []int{2, 3, 3, 3, 3, 3, 3, 3, 3, 5}[rand.N(10)]
 	inOrder, interval := rand.N(2) == 0, rand.N(5*time.Second)
@@ -128,7 +132,7 @@ func (s *site) deploy(domain, clusterName string) *deployment {
 		}
 	case joinSeed:
 		d.join = []string{d.pods[rand.N(founders)].dnsName() + podPort}
-	case joinBalancer:
+	case joinBalancer, joinHeadless:
 		d.join = []string{d.domain + podPort}
 	}
 	if d.join != nil && rand.N(4) == 0 {
@@ -260,6 +264,9 @@ func (s *site) recovery() func(context.Context) error {
 		steps = append(steps, d.correctFlaw)
 		steps = append(steps, d.recoverQuorum()...)
 	}
+	for range []int{0, 0, 1, 2}[rand.N(4)] {
+		steps = append(steps, s.deployments[0].drillRescue()...)
+	}
 
 	return func(ctx context.Context) error {
 		for ; len(steps) > 0; steps = steps[1:] {
@@ -315,30 +322,16 @@ func (d *deployment) recoverQuorum() []step {
 		return d.checkStallExplained()
 	}
 
-	rescue := func(context.Context) error {
-		if !stalled {
-			return nil
-		}
-		for _, p := range d.pods {
-			p.held = true
-		}
-		if slices.ContainsFunc(d.pods, func(p *pod) bool { return p.node != nil }) {
-			return errors.New("nodes still run")
-		}
-
-		survivor := slices.IndexFunc(d.pods, func(p *pod) bool { return p.disk.served })
-		fmt.Println("the operator empties all directories but that of node", survivor)
-		for i, p := range d.pods {
-			p.needsRescue = i == survivor
-			if i != survivor {
-				p.disk = &podDisk{number: p.disk.number + 1}
+	steps := []step{awaitVotes}
+	for _, rescuing := range d.rescueSteps(func() int { return slices.IndexFunc(d.pods, func(p *pod) bool { return p.disk.served }) }) {
+		steps = append(steps, func(ctx context.Context) error {
+			if !stalled {
+				return nil
 			}
-			p.held = false
-		}
-		d.cluster = 0
-		return nil
+			return rescuing(ctx)
+		})
 	}
-	return []step{awaitVotes, rescue, d.checkAllVote}
+	return append(steps, d.checkAllVote)
 }
 
 // checkStallExplained demands that a node names the remedy for a lost quorum.

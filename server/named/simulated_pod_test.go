@@ -36,7 +36,10 @@ type pod struct {
 	publishAt   time.Time
 
 	// These are orders to the machine.
-	mustDie, held, needsRescue bool
+	mustDie, held bool
+
+	shownRescueID string // the one in the latest status of its node
+	diedInRescue  bool   // it does so only once, because the simulator allows few exits after the faults
 
 	node     *Node[*register] // nil while none runs
 	nodeDisk *podDisk
@@ -94,13 +97,7 @@ func (p *pod) runNode(ctx context.Context, dir string) {
 	p.mustDie = false
 	p.boundIP = p.ip
 	p.hasRun = true
-	if p.needsRescue {
-		err := Rescue(dir)
-		if err != nil {
-			p.Failf("Rescue", "%s: %v", p.machine, err)
-		}
-		p.needsRescue = false
-	}
+	p.applyRescues(dir)
 
 	node, err := Start(p.config(dir, disk))
 	if err != nil {
@@ -109,12 +106,20 @@ func (p *pod) runNode(ctx context.Context, dir string) {
 	}
 	p.node = node
 	p.nodeDisk = disk
+	for _, r := range p.rescues {
+		r.done = r.done || r.disk == disk
+	}
 	p.wroteWhenCalm = false
+	p.shownRescueID = ""
 	for ctx.Err() == nil && !p.held && node.Err() == nil {
 		p.dieIfOrdered()
 		p.observeDisk()
 		if s, _, err := node.Replica(); err == nil {
 			p.checkServing(p, s.Cluster())
+		}
+		if p.calm {
+			status, _ := node.Status(ctx) // a node without a replica has no rescue ID
+			p.shownRescueID = status.RescueID
 		}
 		if p.calm && !p.wroteWhenCalm {
 			limited, cancel := context.WithTimeout(ctx, time.Second)
@@ -173,6 +178,8 @@ func (p *pod) config(dir string, disk *podDisk) Config[*register] {
 		NewMachine: func(dir string) (*register, error) { return p.newMachine(dir, disk), nil },
 		Server: server.Config{Dir: dir, Address: p.address(), Listener: must(net.Listen("tcp", podPort)), SegmentBytes: 64 << 10,
 			Tick: 250 * time.Millisecond, ElectionTicks: 4, HeartbeatTicks: 1}}
+	c.lookUpHost = p.lookUpHost
+	c.Server.Logger = slog.New(slog.DiscardHandler)
 	if os.Getenv("NAMED_LOGS") != "" {
 		c.Server.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}

@@ -24,7 +24,7 @@ const podPort = ":7000"
 //
 //	ip-N         the pod that has that address now. A pod that moves frees its address for any other.
 //	NAME.DOMAIN  the address that the pod has last published, which is stale for a few seconds after a move
-//	DOMAIN       any running pod of the deployment, including the caller
+//	DOMAIN       any running pod of the deployment, including the caller; always the caller for a headless Service
 type site struct {
 	*progsim.World
 	deployments []*deployment
@@ -73,6 +73,18 @@ func (p *pod) setIP(ip string) {
 	p.published = p.ip
 	p.publishAt = time.Now().Add(rand.N(6 * time.Second))
 	p.ip = ip
+}
+
+// lookUpHost returns the addresses of a headless Service, the pod's own first.
+func (p *pod) lookUpHost(_ context.Context, host string) ([]string, error) {
+	if host != p.domain || p.discovery != joinHeadless {
+		return []string{host}, nil
+	}
+	ips := []string{p.boundIP}
+	for _, other := range p.deployment.pods {
+		ips = append(ips, other.publishedIP())
+	}
+	return ips, nil
 }
 
 // resolve returns the pod that a connection to host reaches, or nil.
@@ -127,9 +139,12 @@ func (p *pod) secure() *tls.Config {
 }
 
 // dial connects to a pod. secure is nil without TLS.
-func (s *site) dial(ctx context.Context, address string, secure *tls.Config) (net.Conn, error) {
+func (p *pod) dial(ctx context.Context, address string, secure *tls.Config) (net.Conn, error) {
 	host := strings.TrimSuffix(address, podPort)
-	target := s.resolve(host)
+	target := p.resolve(host)
+	if host == p.domain && p.discovery == joinHeadless {
+		target = p
+	}
 	if target == nil {
 		return nil, fmt.Errorf("no route to %s", host)
 	}
@@ -140,8 +155,8 @@ func (s *site) dial(ctx context.Context, address string, secure *tls.Config) (ne
 		return (&tls.Dialer{Config: secure}).DialContext(ctx, "tcp", target.machine+podPort)
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", target.machine+podPort)
-	if err == nil && s.unreliable {
-		conn = &unreliableConn{Conn: conn, calm: &s.calm}
+	if err == nil && p.unreliable {
+		conn = &unreliableConn{Conn: conn, calm: &p.calm}
 	}
 	return conn, err
 }

@@ -109,7 +109,7 @@ func (s *scenario) addresses(port int) (all []string) {
 // logger puts the nodes' logs in the timeline if NAMED_LOGS is set. That slows a run down, and changes it.
 func (s *scenario) logger(machine string) *slog.Logger {
 	if os.Getenv("NAMED_LOGS") == "" {
-		return nil
+		return slog.New(slog.DiscardHandler)
 	}
 	return slog.New(slog.NewTextHandler(os.Stderr, nil)).With("machine", machine)
 }

@@ -62,7 +62,7 @@ func (n *Node[M]) warnOfSoleFounder(c *core.Configuration) {
 // ClusterName takes the call for proof.
 func (n *Node[M]) noteReplicaCall() {
 	if n.config.soleFounder && n.config.ClusterName == "" {
-		n.noteCluster("a replica that has dialed it")
+		n.noteCluster(witness{description: "a replica that has dialed it"})
 		return
 	}
 	n.replicaCalled.Store(true)

@@ -30,6 +30,8 @@ type Status struct {
 	// Serving is set if [Node.Replica] succeeds. Otherwise Reason is that call's error message.
 	Serving bool
 	Reason  string
+	// RescueID is the argument with which [Rescue] would recover from this node. It is empty while the node has a leader.
+	RescueID string
 }
 
 // Status returns the node's status, also while it has no leader or is catching up. It contacts no other node. If the node
@@ -51,7 +53,10 @@ func (n *Node[M]) Status(ctx context.Context) (Status, error) {
 	if why != nil {
 		status.Reason = why.Error()
 	}
-	return status, nil
+	if lacksLeader(&replica) {
+		status.RescueID, err = r.record.rescueID(n.config.Server.Dir, replica.Last)
+	}
+	return status, err
 }
 
 // Members returns the latest membership that this node knows, or the error of [Node.Replica]. It contacts no other node.
