@@ -34,7 +34,16 @@ func main() {
 	cluster := flag.String("cluster", "example", "the cluster's name, which no other deployment may have")
 	founders := flag.String("founders", "a,b,c", "the names of the initial voters, in the same order on all nodes")
 	join := flag.String("join", "", "the peer addresses of other nodes, separated by commas")
+	rescue := flag.String("rescue", "", "after the loss of a majority, the rescue ID that the chosen survivor has logged")
 	flag.Parse()
+
+	if *rescue != "" {
+		rescued, err := named.Rescue(*dir, *rescue)
+		if err != nil {
+			log.Fatal(err)
+		}
+		slog.Info("a rescue ID is set", "rescued", rescued)
+	}
 
 	listener, err := net.Listen("tcp", *peers)
 	if err != nil {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io"
 	"log"
-	"maps"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -148,7 +146,7 @@ func lead(t *testing.T, node *named.Node[*hashicorp.Machine]) {
 	check(t, ctx.Err())
 }
 
-// A clusterDNS stands for Kubernetes. A pod's name leads to that pod, and the name of the Service to any.
+// A clusterDNS stands for Kubernetes. A pod's name leads to that pod.
 type clusterDNS struct {
 	mu   sync.Mutex
 	pods map[string]string
@@ -163,10 +161,6 @@ func (d *clusterDNS) set(address, listener string) {
 func (d *clusterDNS) dial(ctx context.Context, address string) (net.Conn, error) {
 	d.mu.Lock()
 	listener, found := d.pods[address]
-	if address == "store:7000" {
-		all := slices.Collect(maps.Values(d.pods))
-		listener, found = all[rand.N(len(all))], true
-	}
 	d.mu.Unlock()
 
 	if !found {
@@ -183,7 +177,7 @@ func TestStatefulSet(t *testing.T) {
 		config.Name = pod
 		config.ClusterName = namespace + "/store"
 		config.Founders = []string{"store-0", "store-1", "store-2"}
-		config.Join = []string{"store:7000"}
+		config.Join = []string{"store-0.store:7000", "store-1.store:7000", "store-2.store:7000"}
 		config.Server.Address = pod + ".store:7000"
 		config.Server.Dial = dns.dial
 		dns.set(config.Server.Address, config.Server.Listener.Addr().String())
