@@ -222,7 +222,7 @@ func TestDeadlineAfterALostDisk(t *testing.T) {
 }
 
 func TestStalledLeaderWithoutASuccessorSleeps(t *testing.T) {
-	c := newExtendedCluster(t, 2)
+	c := newInstallingCluster(t, 2)
 	c.step(2, Input{Kind: InputResign})
 	leader := c.replicas[1]
 	leader.auto = false
@@ -236,7 +236,7 @@ func TestStalledLeaderWithoutASuccessorSleeps(t *testing.T) {
 // The threshold of a stall follows the estimate of the disk's latency, which decays while a write hangs.
 func TestDeadlineCoversTheDecayOfTheDiskLatency(t *testing.T) {
 	for idle := 110; idle < 200; idle += 10 {
-		c := newExtendedCluster(t, 3)
+		c := newInstallingCluster(t, 3)
 		for range stallWrites {
 			c.propose(1, 1)
 			c.run(1)
@@ -331,7 +331,7 @@ func TestDeadlineOfALeaderBetweenHeartbeats(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newExtendedCluster(t, 5)
+			c := newInstallingCluster(t, 5)
 			r := c.replicas[1]
 			fired := build(c, r)
 			r.lead.heartbeatElapsed = 0
@@ -350,7 +350,7 @@ func TestDeadlineOfALeaderBetweenHeartbeats(t *testing.T) {
 
 // A candidate awaits promised votes beyond its election timeout, but not for longer than a working disk can need.
 func TestDeadlineOfACandidateThatAwaitsVotes(t *testing.T) {
-	c := newExtendedCluster(t, 3)
+	c := newInstallingCluster(t, 3)
 	r := c.replicas[2]
 	c.cut = func(m *Message) bool { return m.Kind == KindRequestVote }
 	c.step(1, Input{Kind: InputTransfer, Tag: 1, Target: 2})

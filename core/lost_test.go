@@ -222,7 +222,7 @@ func TestDiskThatWasKeptIsNotTakenForLost(t *testing.T) {
 // follower's log, but not its new hard state. The old leader must not take that for a wiped disk.
 func TestLostTermIsNoLostDisk(t *testing.T) {
 	for _, hasRoom := range []bool{false, true} {
-		c := newExtendedCluster(t, 5)
+		c := newInstallingCluster(t, 5)
 		follower := c.replicas[2]
 		follower.noApply = true
 		c.propose(1, 1)

@@ -7,7 +7,7 @@ import "testing"
 // The response in which the last possible successor declines may also make the leader repeat an overdue chunk.
 func TestAbortedResignationSendsNoReleasedSnapshot(t *testing.T) {
 	for wait := range 6 {
-		c := newExtendedCluster(t, 3)
+		c := newInstallingCluster(t, 3)
 		leader := c.replicas[1]
 		c.step(3, Input{Kind: InputResign, Tag: 90})
 		c.isolate(2)

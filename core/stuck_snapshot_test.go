@@ -7,7 +7,7 @@ import (
 
 // laggingVoter returns n voters, whose leader is replica 1. Replica 2 is cut off, and needs a snapshot.
 func laggingVoter(t *testing.T, n int) *testCluster {
-	c := newExtendedCluster(t, n)
+	c := newInstallingCluster(t, n)
 	c.rng = new(splitmix)
 	c.isolate(2)
 	c.propose(1, 1, 2)

@@ -8,7 +8,7 @@ import (
 
 func TestUnreadableSnapshotGetsOneEntry(t *testing.T) {
 	for _, id := range []ReplicaID{1, 2} {
-		c := newExtendedCluster(t, 3)
+		c := newInstallingCluster(t, 3)
 		c.snapshot(id)
 		r := c.replicas[id]
 		unreadable := r.snapshot
@@ -32,7 +32,7 @@ func TestUnreadableSnapshotGetsOneEntry(t *testing.T) {
 // The snapshot is found unreadable before or after the leader takes the next one.
 func TestTransferOfAnUnreadableSnapshotStartsOver(t *testing.T) {
 	for _, older := range []bool{false, true} {
-		c := newExtendedCluster(t, 1)
+		c := newInstallingCluster(t, 1)
 		c.snapshot(1)
 		leader := c.replicas[1]
 		unreadable := leader.snapshot

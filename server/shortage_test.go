@@ -17,7 +17,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -315,7 +317,8 @@ func TestSnapshotThatCannotBeStoredIsResentSlowly(t *testing.T) {
 	})
 }
 
-// A replacement with a full disk says Blocked but not Unfit, and the leader must still limit what it resends.
+// The leader limits what it resends to a replacement with a full disk. That says Unfit as well as Blocked, because the leaders
+// of some releases look only at the former.
 func TestFullReplacementCausesNoRetransmissionStorm(t *testing.T) {
 	inLab(t, func(l *lab) {
 		disk := &scarceDir{prefix: "log-"}
@@ -336,6 +339,10 @@ func TestFullReplacementCausesNoRetransmissionStorm(t *testing.T) {
 			l.write(leader, 100_000)
 		}
 		time.Sleep(10 * time.Second)
+		if p := l.progressOf(leader, 4); !p.Blocked || !p.Unfit {
+			t.Errorf("the leader sees the replacement as %+v", p)
+		}
+
 		before := sent.Load()
 		time.Sleep(10 * time.Second)
 		disk.failure.Store(nil)
@@ -346,4 +353,19 @@ func TestFullReplacementCausesNoRetransmissionStorm(t *testing.T) {
 			t.Errorf("the leader has sent %d bytes in ten seconds to a learner that can take none", bytes)
 		}
 	})
+}
+
+// progressOf returns a leader's view of a peer.
+func (l *lab) progressOf(leader *Server, id core.ReplicaID) (found progress.Progress) {
+	done := make(chan struct{})
+	l.must(leader.inbox.add(&request{kind: requestInspect, done: func(Result, error) { close(done) },
+		inspect: func(r *replica.Replica) {
+			r.Core().Peers(func(p *progress.Progress) {
+				if p.ID == id {
+					found = *p
+				}
+			})
+		}}))
+	<-done
+	return found
 }

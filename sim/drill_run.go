@@ -239,6 +239,10 @@ func (d *driller) runWhenStable(kind plan.Drill) drillEnd {
 	case plan.DrillResign, plan.DrillRemove, plan.DrillStall:
 		return d.drillSuccession(kind)
 
+	// A leader that must keep its quorum by a promotion.
+	case plan.DrillLastResort:
+		return d.drillLastResort()
+
 	// Drills in which clients write.
 	case steadyTrafficDrill: // plan.DrillCalm, which has nothing to do with the calm
 		return d.drillWithClients(kind, d.drillSteadyTraffic)

@@ -435,7 +435,7 @@ func (mon *replicaMonitor) checkOwnChange(previous, next *core.Configuration) {
 	}
 
 	mon.promotions.checkChange(previous, next)
-	mon.blocked.checkChange(previous, next)
+	mon.blocked.checkQuorumKept(previous, next)
 }
 
 // Event implements replica.Host.

@@ -19,8 +19,6 @@ each one, and ends with these estimates of what the hunt has covered:
               that have no mark.
   fields      The fields of the options and requests of core and replica that no
               seed has set, but not which values or combinations have occurred.
-              Rules, and the deprecated fields that it replaces, only replay old
-              recordings, and are never set.
   constants   The large size constants of core, replica and wal, whether or not a
               run has reached one. This simulator cannot lower them; simrun server
               lowers some.

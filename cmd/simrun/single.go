@@ -143,7 +143,9 @@ simrun server replay. --trace then prints its timeline.
 FILE may also be a recording of a real replica (kvd start --record). replay feeds
 the recorded inputs to a new Raft core, which must reach the same state. Several
 recordings from one cluster are also checked against each other: they must have
-committed the same log and elected at most one leader per term.`,
+committed the same log and elected at most one leader per term. A recording of an
+earlier release is only printed: replay exits with 7, and names the commit whose
+simrun replays it exactly.`,
 		Example: `  simrun replay ` + outDir + `/seed-42
   simrun replay ` + outDir + `/seed-42 --trace --until 18231 | tail -n 50
   simrun replay 42 --json

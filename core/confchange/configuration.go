@@ -156,11 +156,6 @@ func (c *Configuration) Clone() Configuration {
 // ErrInvalid is returned for a configuration that is invalid or cannot be decoded.
 var ErrInvalid = errors.New("confchange: invalid configuration")
 
-// ErrForm is the former name of ErrInvalid.
-//
-// Deprecated: Use ErrInvalid.
-var ErrForm = ErrInvalid
-
 // Check returns an error unless c is valid: it has voters, its sets are sorted, no voter is
 // also a learner, and it is within the bounds.
 func (c *Configuration) Check() error {

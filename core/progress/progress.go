@@ -159,14 +159,14 @@ func (p *Progress) BecomeSnapshot(s Stream) {
 }
 
 // Probed handles the response to a probe and reports whether pipelining may start. The caller must first pass match to
-// Accepted, whose result is news. A probe that was accepted only in part shows that the follower cannot keep up, so Probed
-// then sets Busy and returns false.
-func (p *Progress) Probed(match ids.Index, news bool) bool {
+// Accepted. A probe that was accepted only in part shows that the follower cannot keep up, so Probed then sets Busy and
+// returns false.
+func (p *Progress) Probed(match ids.Index) bool {
 	if p.ProbeSent && match < p.ProbeLast && match >= p.Next-1 {
 		p.Next, p.Busy = match+1, true
 		return false
 	}
-	return news || match == p.Next-1
+	return match == p.Next-1
 }
 
 // Agreed reports whether a response shows that the logs match at the probed index. The entries between Match and that

@@ -141,8 +141,8 @@ func TestProbeTakenInPart(t *testing.T) {
 		{3, false, false, 5}, // an answer to something earlier
 	} {
 		p := probe()
-		news := p.Accepted(tt.match, 1)
-		if ready := p.Probed(tt.match, news); ready != tt.ready || p.Busy != tt.busy || p.Next != tt.next {
+		p.Accepted(tt.match, 1)
+		if ready := p.Probed(tt.match); ready != tt.ready || p.Busy != tt.busy || p.Next != tt.next {
 			t.Errorf("match %d: ready %t, %+v", tt.match, ready, p)
 		}
 		p.BecomeReplicate()

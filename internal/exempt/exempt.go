@@ -43,6 +43,7 @@ const (
 	ContactAfterChange
 	StuckLeader
 	PromotionWaits
+	LastResort
 	ReportDuringStart
 	ReportOfRequestedTransfer
 	RepeatedStallReport
@@ -167,6 +168,8 @@ var table = [Count]struct{ name, undetected string }{
 		"A leader that steps down needlessly while its commits or a snapshot are stuck, if the others could form a quorum."},
 	PromotionWaits: {"promotion-waits",
 		"A planned promotion that never happens, if one of its learners, or half of the planned voters, are out of reach."},
+	LastResort: {"last-resort",
+		"A promotion that comes too early, at a leader to which no quorum of the present voters responds."},
 	ReportDuringStart: {"report-during-start",
 		"A false report by a replica that is still starting."},
 	ReportOfRequestedTransfer: {"report-of-requested-transfer",

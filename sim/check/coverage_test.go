@@ -315,7 +315,7 @@ func TestLookout(t *testing.T) {
 		MarkSaveFailed, MarkSavedAfterFailure, MarkRestoreFailed, MarkSnapshotHuge, MarkClockLeap, MarkSlowDiskLeads,
 		MarkStateKept, MarkStateAhead, MarkLieRefused, MarkLieBelieved,
 		MarkTailTorn, MarkSnapshotTorn, MarkSectorRebuilt, MarkEntriesMissing, MarkTailMissing, MarkSnapshotMissing, MarkEntriesFound,
-		MarkDiskFull, MarkDiskFullOver,
+		MarkDiskFull, MarkDiskFullOver, MarkLastResort,
 		MarkDiskWiped, MarkDiskRolledBack, MarkDamageRefused, MarkLostRemoved, MarkLossNoticed,
 	} {
 		tried[m] = true

@@ -231,6 +231,7 @@ const (
 	MarkLimitsChanged
 	MarkTimeoutsChanged
 	MarkDrilled
+	MarkLastResort
 
 	// Leases.
 	MarkLeaseRead
@@ -451,6 +452,7 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkResigned:                {"resigned", "B017", "a leader was asked to resign before a shutdown, and another replica leads"},
 	MarkCampaignAsked:           {"campaign-asked", "", "a replica was asked to campaign"},
 	MarkLimitsChanged:           {"limits-changed", "", "a replica got new limits while it ran"},
+	MarkLastResort:              {"last-resort", "", "a leader kept its quorum by promoting a learner that had not caught up"},
 	MarkDrilled:                 {"drilled", "", "a healed cluster did in time what it was asked for"},
 	MarkTimeoutsChanged:         {"timeouts-changed", "", "all replicas got new timeouts, in two rounds"},
 

@@ -60,6 +60,8 @@ func (s *Scenario) allowsDrill(kind plan.Drill) bool {
 	case plan.DrillCatchUp:
 		keepsEntries := s.SnapshotBytes == 0 || max(s.SnapshotBytes, s.Limits.TrailingBytes) >= keepsEntriesBytes
 		return spareVoter && countable && keepsEntries
+	case plan.DrillLastResort:
+		return spareVoter && s.Limits.UnappliedBytes >= plan.LastResortBytes
 	case plan.DrillExpire:
 		return true
 	case plan.DrillStream:

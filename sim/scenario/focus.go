@@ -179,7 +179,7 @@ var drillNeeds = [plan.DrillCount]Focus{
 	plan.DrillSnapshot: focusSnapshot, plan.DrillStop: focusCrash, plan.DrillIsolate: focusPartition, plan.DrillCatchUp: focusPartition,
 	plan.DrillResign: focusTransfer | focusMembers, plan.DrillRemove: focusTransfer | focusMembers,
 	plan.DrillStall: focusDevices | focusTransfer | focusMembers, plan.DrillFound: focusMembers,
-	plan.DrillStream: focusSnapshot | focusPartition,
+	plan.DrillStream: focusSnapshot | focusPartition, plan.DrillLastResort: focusDevices | focusCrash | focusMembers,
 }
 
 // featureNamed returns the feature with this word or letter.

@@ -245,3 +245,15 @@ func TestScenarioAsText(t *testing.T) {
 		}
 	}
 }
+
+// Scenarios that v0.10.0 has saved may have the field plain_responses.
+func TestParseIgnoresPlainResponses(t *testing.T) {
+	s, err := ParseScenario([]byte(`{"host": {"plain_responses": true, "any_order": true}}`))
+	if err != nil || s.Host != (HostScenario{AnyOrder: true}) {
+		t.Errorf("got %+v, %v", s, err)
+	}
+	_, err = ParseScenario([]byte(`{"host": {"plain_response": true}}`))
+	if err == nil || !strings.Contains(err.Error(), "plain_response") {
+		t.Errorf("an unknown field gives %v", err)
+	}
+}

@@ -58,6 +58,8 @@ type Claim struct {
 	appended  bool       // its log changed
 	byPlan    bool       // it was not asked for a change in this step
 	committed []Position // what it newly knows to be committed
+	// lacksQuorum is set if it leads, and no quorum of the configuration before responds.
+	lacksQuorum bool
 	// before and after are its configurations before and after the step.
 	before, after core.Configuration
 }
@@ -69,7 +71,7 @@ func (n *Node) claim(before, after *core.Status, configuration *core.Configurati
 		return nil
 	}
 	c := &Claim{replica: n.ID(), term: after.Term, elected: leads && !led, leads: leads || led, appended: appended,
-		before: *configuration, after: n.Raft.Configuration()}
+		before: *configuration, after: n.Raft.Configuration(), lacksQuorum: n.lacksQuorum(configuration)}
 	for i := n.claimed + 1; i <= after.Commit; i++ {
 		if p, ok := n.log.at(i); ok {
 			c.committed = append(c.committed, p)

@@ -39,3 +39,21 @@ func TestProgressAfterLostEntriesEndsThePause(t *testing.T) {
 		}
 	}
 }
+
+// A learner of v0.10.0 says only Blocked when its disk is full.
+func TestEitherFlagLimitsResends(t *testing.T) {
+	for _, a := range []core.AppendEntriesResponse{{}, {Unfit: true}, {Blocked: true}} {
+		var r Resends
+		r.NoteResponse(&core.Message{Kind: core.KindAppendEntriesResponse, From: 2, Term: 1, Boot: 1, AppendEntriesResponse: a})
+
+		m := core.Message{Kind: core.KindAppendEntries, To: 2, Term: 1}
+		m.AppendEntries.Entries = []core.Entry{{EntryID: core.EntryID{Term: 1, Index: 1}}}
+		withheld := false
+		for range 10 {
+			withheld = r.Withholds(&m, 0)
+		}
+		if withheld != (a.Unfit || a.Blocked) {
+			t.Errorf("after %+v, the tenth append is withheld: %t", a, withheld)
+		}
+	}
+}

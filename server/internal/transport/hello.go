@@ -34,7 +34,7 @@ const (
 	ProtocolCompare = 4
 	// protocolCompressed adds compressed snapshot chunks.
 	protocolCompressed = 5
-	// protocolExtended adds the flags of core.Config.ExtendedResponses.
+	// protocolExtended adds the flags Blocked and WantsEntry of core.AppendEntriesResponse.
 	protocolExtended = 6
 	// protocolQuestions adds the questions of one program to another.
 	protocolQuestions = 7
