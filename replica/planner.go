@@ -22,21 +22,22 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //
 // The planner holds the highest index that is requested with data (wanted.data), the highest that any snapshot would meet
 // (wanted.any), and whether the latest snapshot has turned out to be unreadable. Besides the requests from outside, it makes
-// its own through requestCompaction: when the log has grown by everyBytes, when a save fails, and when compactRetry ends. If the
+// its own (wanted.compaction): when the log has grown by everyBytes, when a save fails, and when compactRetry ends. If the
 // replica uses markers, a failed save starts the delay dataRetry if the snapshot had data, and compactRetry if it was a marker.
 //
 //	reason, by priority   takes                 only if that index is    delayed by                 ends when
 //	wanted.data           data, at handed       ≥ wanted.data, > latest  dataRetry                  met, or any save fails
 //	unreadable            data, at handed       > latest                 dataRetry, its own delay   a later snapshot is durable
 //	wanted.any            marker, at handed-1   ≥ wanted.any             compactRetry               met
+//	wanted.compaction     marker, at handed-1   > latest                 compactRetry               a later snapshot is durable
 //
-// A replica that uses no markers takes data at handed in the last row too, and compactRetry then takes the place of dataRetry.
+// A replica that uses no markers takes data at handed in the last two rows too, and compactRetry then replaces dataRetry.
 //
 // # Why every request is met
 //
 // Assume that enough entries are handed over for the table's third column, and that saves succeed from some point on.
 //
-//  1. Only dropMet and the exception above remove a request. A later request of the same kind can only raise its index.
+//  1. Only dropMet, noteLatest and the exception above remove a request. A later request of the same kind can only raise its index.
 //  2. A snapshot in progress ends in failed or in published, and both allow the next one.
 //  3. Every delay ends within 64 election timeouts, because tick counts all three down. Only a new failure starts one.
 //  4. The replica calls next after every tick, so a snapshot then begins. It covers all that it can, which meets the request
@@ -46,12 +47,12 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //
 // The replica uses markers, the latest is at 50, and the election timeout is 10 ticks.
 //
-//	event                                   wanted.any  wanted.data  then
-//	entries up to 100 exceed everyBytes         51          -        a marker at 99 begins
-//	a backup requests data up to 100            51         100       it waits for the snapshot in progress
+//	event                                   compaction  wanted.data  then
+//	entries up to 100 exceed everyBytes        yes          -        a marker at 99 begins
+//	a backup requests data up to 100           yes         100       it waits for the snapshot in progress
 //	the marker at 99 is durable                  -         100       a snapshot with data begins at 100
-//	the disk has no space for it               100          -        dataRetry is 20 ticks; no marker can reach 100 yet
-//	entry 101 is handed over                   100          -        a marker at 100 begins, in spite of dataRetry
+//	the disk has no space for it               yes          -        dataRetry is 20 ticks; no marker can reach 100 yet
+//	entry 101 is handed over                   yes          -        a marker at 100 begins, in spite of dataRetry
 //	the marker at 100 is durable                 -          -
 //	the backup repeats its request               -         100       the marker does not meet it; it waits for dataRetry
 //	20 ticks have passed since the failure       -         100       a snapshot with data begins at 101, and meets it
@@ -76,6 +77,9 @@ func (q SnapshotRequest) MetBy(s *core.Snapshot) bool {
 type openRequests struct {
 	any  core.Index // any snapshot will do
 	data core.Index // a marker will not do
+	// compaction is the planner's own request, which any later snapshot meets. It is kept apart, because the log must not grow
+	// until a request for a distant entry can be met.
+	compaction bool
 }
 
 func (o *openRequests) add(q SnapshotRequest) {
@@ -91,7 +95,7 @@ func (o *openRequests) has(data bool) bool {
 	if data {
 		return o.data != 0
 	}
-	return o.any != 0
+	return o.any != 0 || o.compaction
 }
 
 // dropMet removes the requests that the latest durable snapshot meets. One with a higher index stays: if backups ask for 100 and
@@ -167,7 +171,7 @@ func (p *planner) request(q SnapshotRequest) {
 }
 
 // requestCompaction requests any snapshot that is later than the latest.
-func (p *planner) requestCompaction() { p.request(SnapshotRequest{Index: p.latest + 1}) }
+func (p *planner) requestCompaction() { p.wanted.compaction = true }
 
 // canCompact reports whether a snapshot that is taken only to compact the log would be later than the latest.
 func (p *planner) canCompact(handed core.Index) bool { return p.reach(handed, false) > p.latest }
@@ -199,7 +203,9 @@ func (p *planner) next(handed core.Index) core.Index {
 
 	// An open request for any snapshot is above latest, so an index that reaches it is above latest too.
 	at := p.reach(handed, false)
-	if p.wanted.has(false) && at >= p.wanted.any && !p.compactRetry.delays() {
+	requested := p.wanted.any != 0 && at >= p.wanted.any
+	compacts := p.wanted.compaction && p.canCompact(handed)
+	if (requested || compacts) && !p.compactRetry.delays() {
 		return at
 	}
 	return 0
@@ -245,6 +251,7 @@ func (p *planner) noteLatest(s *core.Snapshot) bool {
 
 	p.latest = s.Index
 	p.latestMarker = s.IsMarker()
+	p.wanted.compaction = false
 	p.wanted.dropMet(p.latest, p.latestMarker)
 	p.unreadable.noteNewSnapshot()
 	return true

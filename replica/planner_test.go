@@ -153,11 +153,11 @@ func TestPlannerExample(t *testing.T) {
 		wanted openRequests
 		begins core.Index
 	}{
-		{func() { w.noteHanded(4, w.handed) }, openRequests{any: 51}, 99},
-		{backup, openRequests{any: 51, data: 100}, 0},
+		{func() { w.noteHanded(4, w.handed) }, openRequests{compaction: true}, 99},
+		{backup, openRequests{compaction: true, data: 100}, 0},
 		{w.finish, openRequests{data: 100}, 100},
-		{func() { w.failed(errNoSpace, 10) }, openRequests{any: 100}, 0},
-		{write, openRequests{any: 100}, 100},
+		{func() { w.failed(errNoSpace, 10) }, openRequests{compaction: true}, 0},
+		{write, openRequests{compaction: true}, 100},
 		{w.finish, openRequests{}, 0},
 		{backup, openRequests{data: 100}, 0},
 		{func() { w.tick(19, w.handed) }, openRequests{data: 100}, 0},
@@ -239,6 +239,31 @@ func TestPlannerDeadlineIsTheEarliest(t *testing.T) {
 		ticks, waits := p.deadline()
 		if ticks != 15 || !waits {
 			t.Errorf("data fails first: %t; the deadline is in %d ticks (%t), want 15", dataFailsFirst, ticks, waits)
+		}
+	}
+}
+
+// A request for a distant entry holds back neither the snapshots that the size of the log calls for, nor their retries.
+func TestRequestForALaterEntryLeavesCompactionAlone(t *testing.T) {
+	for _, markers := range []bool{false, true} {
+		w := plannerWorld{planner: planner{markers: markers, everyBytes: 3}, handed: 10}
+		w.request(SnapshotRequest{Index: 1000})
+		w.noteHanded(3, w.handed)
+		w.step()
+		if !w.taking {
+			t.Fatalf("markers %t: the log is long, and no snapshot begins", markers)
+		}
+
+		w.failed(errNoSpace, 10)
+		w.tick(20, w.handed)
+		w.step()
+		if !w.taking {
+			t.Fatalf("markers %t: the failed save is not retried", markers)
+		}
+
+		w.finish()
+		if early, due := w.next(999), w.next(1001); early != 0 || due < 1000 {
+			t.Errorf("markers %t: the request for entry 1000 then causes snapshots at %d and %d", markers, early, due)
 		}
 	}
 }
