@@ -100,6 +100,7 @@ type recovery struct {
 	// The results of step 1.
 	unfinished  metaWrite     // a write of the meta that the previous process may not have finished
 	wasClosed   bool          // the meta that was read has phaseClosed; later steps overwrite that
+	wasMissing  bool          // the meta that was read has Missing
 	journalID   uint64        // zero: the log is opened without a journal
 	journalTail *logtail.Tail // records that may continue the log, or nil
 

@@ -3,6 +3,7 @@ package wal
 import (
 	"slices"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -33,10 +34,6 @@ type metaWrite struct {
 
 // readMeta opens the meta files that exist, and reads the newest meta into the log. It leaves the meta's number zero if the
 // directory is new. It writes nothing.
-//
-// It does not defend against a vote file that an operator has brought in from another directory. If that has the higher
-// number, Open returns its term, vote and directory ID, so the replica forgets its own vote, and takes all segments for
-// corrupt.
 func (r *recovery) readMeta() error {
 	l := r.log
 
@@ -66,6 +63,7 @@ func (r *recovery) readMeta() error {
 	}
 	l.block = int(l.meta.block)
 	r.wasClosed = l.meta.phase == phaseClosed
+	r.wasMissing = l.meta.hard.Missing != core.EntryID{}
 
 	if readableCopies == 0 {
 		// initialize creates the second file only after the first is durable, so no crash leaves two unreadable files.
@@ -73,6 +71,10 @@ func (r *recovery) readMeta() error {
 			return &DamageError{metaNames[0], 0, "neither copy of term and vote can be read", nextReplace}
 		}
 		return r.checkNeverOpened()
+	}
+
+	if err := checkSameDirectory(files); err != nil {
+		return err
 	}
 
 	// With number 1, the initialization was interrupted, and an absent or torn file is no corruption.
@@ -83,6 +85,20 @@ func (r *recovery) readMeta() error {
 	}
 	r.unfinished = unfinishedWrite(files)
 	return nil
+}
+
+// checkSameDirectory returns an error if an operator has brought in a vote file from another directory. If that had the higher
+// number, the replica would forget its own vote, and take all segments for corrupt.
+func checkSameDirectory(files [len(metaNames)][]byte) error {
+	first, _ := latestMeta(files[0], meta{})
+	second, _ := latestMeta(files[1], meta{})
+
+	// An unreadable file has number 0, and an interrupted initialization, which had its own directory ID, may have left number 1.
+	if first.life == second.life || min(first.number, second.number) <= 1 {
+		return nil
+	}
+	return &DamageError{metaNames[0], 0, "it or " + metaNames[1] + " belongs to another directory",
+		"remove the one that was copied here; if you cannot tell which, " + nextReplace}
 }
 
 // noteCorruptCopies reports the unreadable copies in a meta file, which has one in each of its first two blocks. A copy with
