@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 )
 
@@ -16,13 +17,13 @@ import (
 //
 //	step                                          after a crash, the next recovery
 //	copy segment 2 to damaged-log-…02             begins again
-//	write the meta: Missing, last segment 2, cut  ends the log at the same frame, and removes segment 3 as an orphan
+//	write the meta: Missing, last segment 2, cut  ends the log at the same frame, and renames segment 3 as an orphan
 //	rename segment 3 to damaged-log-…03           ends the log at the same frame, even if that now looks like a torn write
 //	(the caller) cut segment 2 before the frame   finds an intact log, and Missing in the meta
 //
-// So a crash between the second and third steps costs the copy of segment 3. That is safe, because no recovery ever reads a
-// quarantined file: Missing already covers its entries, and they come from a leader. For the same reason, a second
-// corruption of a segment may replace its quarantined copy.
+// No recovery ever reads a quarantined file: Missing already covers its entries, and they come from a leader. While entries are
+// missing, a further recovery keeps the copies that exist. The segment of the same number has been cut since, and whatever it has
+// gained came from a leader.
 //
 // If the corrupt frame is the first of segment 2, that file is renamed instead of copied, and the caller creates a new one.
 // A corrupt snapshot is quarantined at the end of recovery, by removeOrphans.
@@ -47,10 +48,8 @@ func (r *recovery) quarantine() error {
 	if corrupt.at == 0 {
 		toRename = append([]uint64{corrupt.segment}, corrupt.later...)
 	} else {
-		// The log still needs the frames before the corrupt one. The copy includes any blocks that recovery has rebuilt.
-		name := damagedPrefix + segmentName(corrupt.segment)
-		err := r.withRoom(func() error { return writeFile(l.dir, name, r.lastData) })
-		if err != nil {
+		// The log still needs the frames before the corrupt one.
+		if err := r.copyToQuarantine(corrupt.segment); err != nil {
 			return err
 		}
 	}
@@ -64,13 +63,43 @@ func (r *recovery) quarantine() error {
 
 	for _, n := range toRename {
 		// The corruption may be that the segment is absent.
-		err := l.dir.Rename(segmentName(n), damagedPrefix+segmentName(n))
+		err := r.moveToQuarantine(n)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	l.hasQuarantined = true
 	return l.dir.Sync()
+}
+
+// hasCopy reports whether an earlier recovery has quarantined segment n for entries that are still missing.
+func (r *recovery) hasCopy(n uint64) bool {
+	return r.wasMissing && slices.Contains(r.names, damagedPrefix+segmentName(n))
+}
+
+// copyToQuarantine copies segment n, which is the last one that was read, with any blocks that recovery has rebuilt. The copy gets
+// its name only when it is complete, because the next recovery would keep a partial one.
+func (r *recovery) copyToQuarantine(n uint64) error {
+	if r.hasCopy(n) {
+		return nil
+	}
+
+	dir := r.log.dir
+	err := r.withRoom(func() error { return writeFile(dir, newName, r.lastData) })
+	if err != nil {
+		return err
+	}
+	return dir.Rename(newName, damagedPrefix+segmentName(n))
+}
+
+// moveToQuarantine takes segment n out of the log.
+func (r *recovery) moveToQuarantine(n uint64) error {
+	l := r.log
+	if r.hasCopy(n) {
+		return l.dir.Remove(segmentName(n))
+	}
+	l.hasQuarantined = true
+	return l.dir.Rename(segmentName(n), damagedPrefix+segmentName(n))
 }
 
 // removeQuarantined removes the quarantined files. Either nothing is missing, or a leader, which has every committed entry,

@@ -44,7 +44,7 @@ func TestRecoveryFailsIfItCannotQuarantine(t *testing.T) {
 	quarantined := damagedPrefix + segmentName(1)
 
 	w.files.Fault = func(op vfs.Op) vfs.Fault {
-		if op.Kind == vfs.OpWrite && op.Name == quarantined {
+		if op.Kind == vfs.OpWrite && op.Name == newName {
 			return vfs.FaultError
 		}
 		return vfs.FaultNone
@@ -104,5 +104,79 @@ func TestJournalDoesNotProlongAQuarantine(t *testing.T) {
 	all(t, w.sync)
 	if w.hasFile(quarantined) {
 		t.Errorf("%s is still there", quarantined)
+	}
+}
+
+// destroy clears the bytes of segment 1 between two offsets.
+func (w *workload) destroy(from, to int64) {
+	data, _ := w.files.Read(segmentName(1))
+	clear(data[from:to])
+	w.files.Put(segmentName(1), data)
+}
+
+// The segment has been cut at the first corruption, so a second copy would lack the entries after that.
+func TestSecondCorruptionKeepsTheFirstCopy(t *testing.T) {
+	for name, frame := range map[string]int{"in the first frame": 0, "in a later frame": 2} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorkload()
+			all(t, w.begin)
+			offsets := []int64{0}
+			for range 5 {
+				offsets = append(offsets, w.log.offset)
+				all(t, w.grow(10), w.sync)
+			}
+			all(t, w.log.Close)
+
+			w.destroy(offsets[4], offsets[5])
+			first, _ := w.files.Clone().Read(segmentName(1))
+			w.open(t)
+			all(t, w.log.Close)
+			w.destroy(offsets[frame], offsets[frame+1])
+			w.open(t)
+
+			kept, err := w.files.Read(damagedPrefix + segmentName(1))
+			if err != nil || !bytes.Equal(kept, first) {
+				t.Errorf("the copy from the first recovery is gone; error: %v", err)
+			}
+		})
+	}
+}
+
+// Whichever operation ends a recovery, the next one completes the quarantine.
+func TestInterruptedRecoveryKeepsEveryQuarantinedSegment(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	from := w.log.offset
+	all(t, w.grow(10), w.sync)
+	to := w.log.offset
+	for w.log.meta.lastSegment < 3 {
+		all(t, w.grow(1000), w.sync)
+	}
+	all(t, w.grow(10), w.sync, w.log.Close)
+	w.destroy(from, to)
+	corrupt := w.files.Clone()
+
+	for allowed, interrupted := 0, true; interrupted; allowed++ {
+		w.files = corrupt.Clone()
+		operations := 0
+		w.files.Fault = func(vfs.Op) vfs.Fault {
+			operations++
+			if operations > allowed {
+				return vfs.FaultError
+			}
+			return vfs.FaultNone
+		}
+		_ = w.begin()
+		interrupted = operations > allowed
+
+		w.files.Fault = nil
+		w.open(t)
+		for n := uint64(1); n <= 3; n++ {
+			want, _ := corrupt.Read(segmentName(n))
+			kept, err := w.files.Read(damagedPrefix + segmentName(n))
+			if err != nil || !bytes.Equal(kept, want) {
+				t.Fatalf("after %d operations of the first recovery, segment %d is not kept; error: %v", allowed, n, err)
+			}
+		}
 	}
 }

@@ -21,7 +21,8 @@ import (
 //	an unreadable snapshot                              its writing was interrupted       removes it
 //	a later snapshot                                    no record named it yet            removes it
 //	any other snapshot                                  its removal was interrupted       removes it
-//	a segment after the last                            see outdated_meta.go              removes it
+//	a segment after the last, if entries were missing   a recovery was interrupted        quarantines it
+//	any other segment after the last                    see outdated_meta.go              removes it
 //
 // Removing a later snapshot is safe, because nothing depends on one that no record names: the log is compacted, and a
 // leader's snapshot is acknowledged, only after that record.
@@ -59,6 +60,9 @@ func (r *recovery) removeOrphans() error {
 			err = l.dir.Rename(name, damagedPrefix+name)
 		case isSnapshot:
 			err = r.removeOrphanedSnapshot(snapshot)
+		case isSegment && r.wasMissing:
+			// An interrupted recovery may have given this segment up.
+			err = r.moveToQuarantine(segment)
 		default:
 			// This is a segment after the last one, or a file that was being prepared.
 			err = l.dir.Remove(name)
