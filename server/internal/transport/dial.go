@@ -16,14 +16,14 @@ func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure er
 		all[0], all[i] = all[i], all[0]
 	}
 
-	// The addresses after the first are often former ones, at each of which a dial waits for handshakeTimeout. A peer that was
-	// only restarting must not wait for that, so the first address is retried beside them. The retry ends the round only if it
-	// succeeds, because the first address may be the former one.
+	// The addresses after the first are often former ones, at each of which a dial or its handshake waits for handshakeTimeout. A
+	// peer that was only restarting must not wait for that, so the first address is retried beside them. The retry ends the round
+	// only if it succeeds, because the first address may be the former one.
 	ctx, endRound := context.WithCancel(ctx)
 	defer endRound()
 	var retried chan *Conn
 	for i, address := range all {
-		c, err := k.t.dial(ctx, k, address)
+		c, err := k.t.dial(ctx, ctx, k, address)
 		if err == nil {
 			// If the retry succeeds too, its connection stays open, because the peer may use it as the express lane.
 			k.worked, k.workedFor = address, configured
@@ -65,9 +65,40 @@ func (k *Link) redial(ctx context.Context, address string) *Conn {
 			return nil
 		case <-time.After(RedialUnreachableMax):
 		}
-		c, err := k.t.dial(ctx, k, address)
+		c, err := k.t.dial(ctx, k.t.context, k, address)
 		if !errors.As(err, new(unreachableError)) {
 			return c
 		}
+	}
+}
+
+// A redialBrake limits the dials to a peer with which one handshake after another is refused. Link.pause cannot do that, because
+// each connection from the peer ends it. Two replicas that refuse each other's welcome would wake each other without a pause.
+type redialBrake struct {
+	refusals int // in a row
+	last     time.Time
+}
+
+// promptRefusals is how many refusals in a row the brake allows. The backoff has reached its interval by then.
+const promptRefusals = 5
+
+// note records the result of a round.
+func (b *redialBrake) note(err error) {
+	if !errors.As(err, new(*HelloError)) {
+		b.refusals = 0
+		return
+	}
+	b.refusals++
+	b.last = time.Now()
+}
+
+// wait returns when the next round may begin, or ctx has ended.
+func (b *redialBrake) wait(ctx context.Context) {
+	if b.refusals <= promptRefusals {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(RedialUnreachableMax - time.Since(b.last)):
 	}
 }

@@ -45,17 +45,18 @@ type dialNetwork struct {
 func startDialNetwork(t *testing.T) *dialNetwork {
 	n := &dialNetwork{first: &dialer{peer: peer{id: 1}}, second: &peer{id: 2}, dials: map[string]int{}}
 	n.listening = map[string]*peer{"first": &n.first.peer}
-	began := time.Now()
-	start := func(p *peer, handler Handler) {
-		p.inbound = make(chan net.Conn, 1)
-		p.Transport = New(t.Context(), Config{Listener: p, QueueBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
-			Uptime: func() time.Duration { return time.Since(began) }, Dial: n.dial}, handler)
-		p.Start()
-		t.Cleanup(p.Wait)
-	}
-	start(&n.first.peer, n.first)
-	start(n.second, n.second)
+	n.start(t, &n.first.peer, n.first)
+	n.start(t, n.second, n.second)
 	return n
+}
+
+func (n *dialNetwork) start(t *testing.T, p *peer, handler Handler) {
+	began := time.Now()
+	p.inbound = make(chan net.Conn, 1)
+	p.Transport = New(t.Context(), Config{Listener: p, QueueBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+		Uptime: func() time.Duration { return time.Since(began) }, Dial: n.dial}, handler)
+	p.Start()
+	t.Cleanup(p.Wait)
 }
 
 func (n *dialNetwork) set(address string, p *peer) {
@@ -263,6 +264,50 @@ func TestFailedRoundIsReportedOnceEveryAddressIsTried(t *testing.T) {
 		}
 		if refused := n.first.Link(2).Status().Refused; refused != "connection refused" {
 			t.Errorf("the link reports %q, want the error of the configured address", refused)
+		}
+	})
+}
+
+// A proxy or a stopped process at a former address accepts the connection, and never answers the hello.
+func TestRestartedPeerDoesNotWaitForASilentHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startDialNetwork(t)
+		n.set("second", nil)
+		n.set("alternative 1", &peer{inbound: make(chan net.Conn, 1)})
+		n.configure("second")
+		n.startSecond("second")
+		time.Sleep(RedialUnreachableMax)
+		n.requireDialed(t)
+	})
+}
+
+// distrustful is a peer that welcomes whoever dials it, but refuses the welcome of whomever it dials.
+type distrustful struct{ peer }
+
+func (*distrustful) Check(h *Hello, _ net.Conn) Refusal {
+	if h.Kind == Welcome {
+		return RefusedCertificate
+	}
+	return 0
+}
+
+func TestPeersThatRefuseEachOthersWelcomeRedialSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &dialNetwork{listening: map[string]*peer{}, dials: map[string]int{}, latency: time.Millisecond}
+		first, second := &distrustful{peer{id: 1}}, &distrustful{peer{id: 2}}
+		n.start(t, &first.peer, first)
+		n.start(t, &second.peer, second)
+		n.set("first", &first.peer)
+		n.set("second", &second.peer)
+		first.SetAddresses([]core.Member{{ID: 2, Address: "second"}})
+		second.SetAddresses([]core.Member{{ID: 1, Address: "first"}})
+
+		time.Sleep(time.Second)
+		before := n.dialsOf("second")
+		time.Sleep(10 * time.Second)
+		dials := n.dialsOf("second") - before
+		if most := 1 + int(10*time.Second/RedialUnreachableMax); dials == 0 || dials > most {
+			t.Errorf("replica 1 has dialed %d times in ten seconds, want 1 to %d", dials, most)
 		}
 	})
 }

@@ -131,8 +131,8 @@ func (t *Transport) admit(c net.Conn) (*Conn, error) {
 // unreachableError means that no replica answers at an address.
 type unreachableError struct{ error }
 
-// dial opens a connection to a peer.
-func (t *Transport) dial(ctx context.Context, k *Link, address string) (*Conn, error) {
+// dial opens a connection to a peer. ctx ends the wait for the connection, and greeting ends the handshake.
+func (t *Transport) dial(ctx, greeting context.Context, k *Link, address string) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	c, err := t.config.Dial(ctx, address)
@@ -141,7 +141,7 @@ func (t *Transport) dial(ctx context.Context, k *Link, address string) (*Conn, e
 	} else if err != nil {
 		return nil, unreachableError{err}
 	}
-	used, err := t.greet(c, k)
+	used, err := t.greet(greeting, c, k)
 	if err != nil {
 		_ = c.Close()
 		if errors.Is(err, io.EOF) || errors.Is(err, errConnReset) { // a proxy with no replica behind it
@@ -155,8 +155,8 @@ func (t *Transport) dial(ctx context.Context, k *Link, address string) (*Conn, e
 }
 
 // greet performs the dialer's side of a handshake.
-func (t *Transport) greet(c net.Conn, k *Link) (*Conn, error) {
-	defer context.AfterFunc(t.context, func() { _ = c.Close() })()
+func (t *Transport) greet(ctx context.Context, c net.Conn, k *Link) (*Conn, error) {
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}

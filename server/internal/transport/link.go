@@ -35,6 +35,7 @@ type Link struct {
 
 	// worked is the address of the last connection, made while the membership had workedFor. Owned by run.
 	worked, workedFor string
+	brake             redialBrake // owned by run
 
 	mu       sync.Mutex
 	queue    []byte
@@ -146,8 +147,10 @@ func (k *Link) connect(ctx context.Context) (*Conn, error) {
 		}
 		return nil, nil
 	}
+	k.brake.wait(ctx)
 	k.set(LinkDialing)
 	c, err := k.dial(ctx, address)
+	k.brake.note(err)
 	if err == nil {
 		return c, nil
 	}
