@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // handshaker decides what this replica tells its peers, which of them it admits, and what it concludes from their
@@ -114,8 +115,10 @@ func (k *handshaker) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 	// An unknown peer is admitted, because it may be a new member. Only the directory IDs of known members are
 	// recorded, so that other peers cannot fill the identity file.
 	if k.published.membership().has(h.From) {
-		switch same, err := k.dir.RecordPeer(h.From, h.Life); {
-		case err != nil:
+		same, err := k.dir.RecordPeer(h.From, h.Life)
+		switch {
+		// A voter with a full disk must admit its replacement. It keeps the ID in memory, and Admit warns of that.
+		case err != nil && !errors.Is(err, vfs.ErrFull):
 			k.logger.ErrorContext(cause.FileNotWritten.Context(), "cannot write the identity file", "error", err)
 			return transport.RefusedIdentity
 		case !same:

@@ -1,14 +1,17 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -67,4 +70,55 @@ func joinWithShortage(t *testing.T, ownStorage bool, shortage error, update int6
 		failed = countdown.Load() <= 0
 	})
 	return failed
+}
+
+// fullSystem is a machine that has no space for a new file while full is set. Its log's segments still have space.
+type fullSystem struct {
+	steadySystem
+	full *atomic.Bool
+}
+
+func (s fullSystem) ReplaceFile(path string, content []byte) error {
+	if s.full.Load() {
+		return vfs.ErrFull
+	}
+	return s.steadySystem.ReplaceFile(path, content)
+}
+
+func TestVotersWithFullDisksAdmitANewMember(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		full := new(atomic.Bool)
+		for id := range core.ReplicaID(3) {
+			t.Cleanup(system.Mount(l.dirOf(id+1), fullSystem{full: full}))
+		}
+		leader := l.startLedBy1()
+		time.Sleep(5 * time.Second)
+
+		full.Store(true)
+		l.start(4, joining)
+		l.must(l.reconfigure(leader, op(confchange.AddVoter, 4, "4")))
+		time.Sleep(5 * time.Second)
+		l.wantVoters(leader, 1, 2, 3, 4)
+
+		// They remember its directory, although they could not write that down.
+		l.stop(4)
+		wiped := l.start(4, joining, func(c *Config) { c.Dir = l.path("empty") })
+		time.Sleep(5 * time.Second)
+		if !errors.Is(wiped.Err(), ErrDirectory) {
+			t.Errorf("on an empty directory, the new member's error is %v, want ErrDirectory", wiped.Err())
+		}
+		_ = wiped.Close() // it returns the same error
+
+		// The next handshake after the shortage saves it.
+		full.Store(false)
+		own := l.start(4, joining)
+		time.Sleep(5 * time.Second)
+		l.must(own.Err())
+		saved, err := datadir.ReadIdentity(l.dirOf(1))
+		l.must(err)
+		if want := own.disk.dir.Identity().LogID; want == "" || saved.Met[4] != want {
+			t.Errorf("the leader has saved the directory %q, want %q", saved.Met[4], want)
+		}
+	})
 }

@@ -80,7 +80,7 @@ type Dir struct {
 	mu       sync.Mutex
 	identity Identity
 	saved    bool                      // the identity file exists
-	heard    map[core.ReplicaID]string // what Identity.Met would be, if LearnPeers could have saved it
+	heard    map[core.ReplicaID]string // what Identity.Met would be, if Update could have saved it
 }
 
 // Claim describes the replica that is to run in a directory.

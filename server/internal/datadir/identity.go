@@ -139,10 +139,13 @@ func (d *Dir) Require(version, revision uint32) error {
 	})
 }
 
-// RecordPeer records a peer's directory ID. It returns false if a different one is already known.
+// RecordPeer records a peer's directory ID. It returns false if a different one is already known. If the ID cannot be saved, same
+// is valid nevertheless, and the ID is kept as in LearnPeers.
 func (d *Dir) RecordPeer(id core.ReplicaID, life wal.Life) (same bool, err error) {
 	err = d.Update(func(i *Identity) {
-		i.meet(map[core.ReplicaID]string{id: LifeText(life)})
+		if i.Met[id] == "" {
+			d.hear(i, map[core.ReplicaID]string{id: LifeText(life)})
+		}
 		same = i.Met[id] == LifeText(life)
 	})
 	return same, err
@@ -158,13 +161,20 @@ func (d *Dir) LearnPeers(lives map[core.ReplicaID]string, limit int) error {
 		}
 
 		i.meet(d.heard)
-		if len(i.Met) < limit {
-			i.meet(lives)
+		if len(i.Met) >= limit {
+			lives = nil
 		}
-		if len(i.Met) > len(d.identity.Met) {
-			d.heard = i.Met // until Update has saved it
-		}
+		d.hear(i, lives)
 	})
+}
+
+// hear adds directory IDs to i, and keeps them in memory until Update has saved them. The caller holds mu.
+func (d *Dir) hear(i *Identity, lives map[core.ReplicaID]string) {
+	i.meet(d.heard)
+	i.meet(lives)
+	if len(i.Met) > len(d.identity.Met) {
+		d.heard = i.Met
+	}
 }
 
 // meet adds the directory IDs of those peers that are not known yet.
