@@ -76,6 +76,7 @@ func (e *Engine) OnFull(wait func() bool) {
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	again := e.err == fs.ErrClosed
+	failed := e.err != nil
 	e.err = fs.ErrClosed
 	e.mu.Unlock()
 	if again {
@@ -85,6 +86,9 @@ func (e *Engine) Close() error {
 	e.worker.Wait()
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if !failed {
+		e.file.maybeNoteCleanStop(e.name)
+	}
 	if e.file.saves > 0 {
 		e.file.name = "" // keep it
 	}

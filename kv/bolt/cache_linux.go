@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -47,4 +48,13 @@ func evict(name string) error {
 	err = file.Sync()
 	_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED) // a sandbox may forbid the call
 	return errors.Join(err, file.Close())
+}
+
+// changeStamp returns a text that changes with each write to a file, or "" if the file cannot be examined.
+func changeStamp(name string) string {
+	var s unix.Stat_t
+	if err := unix.Stat(name, &s); err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%016x %016x %016x %016x\n", s.Dev, s.Ino, s.Size, s.Ctim.Nano())
 }

@@ -12,3 +12,6 @@ func beginWriteBack(*os.File) {}
 
 // evict does nothing on this system.
 func evict(string) error { return nil }
+
+// changeStamp returns "" on this system, where there is no eviction to avoid.
+func changeStamp(string) string { return "" }

@@ -2,7 +2,9 @@ package bolt
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,6 +52,10 @@ func TestCommitIsNotRepeatedAfterAFailedSync(t *testing.T) {
 				if e.Save([]byte("repeated")) == nil {
 					t.Error("another Save succeeds once syncs work again")
 				}
+				_ = e.Close()
+				if takeCleanStop(file) {
+					t.Error("the next start would keep the cached pages")
+				}
 			})
 		}
 	}
@@ -80,6 +86,55 @@ func TestOpenEvictsTheWholeFile(t *testing.T) {
 	defer e.Close()
 	if isCached(t, file, offset) {
 		t.Error("a page of the previous process is still cached")
+	}
+}
+
+// Only a clean stop lets the next start keep the cached pages, and only if nothing has touched the file since.
+func TestCleanStopKeepsThePageCache(t *testing.T) {
+	// The start reads nothing this far into the file, even with read-ahead.
+	const offset = 256 << 20
+	for name, tt := range map[string]struct {
+		between func(t *testing.T, file *os.File)
+		cached  bool
+	}{
+		"nothing": {func(*testing.T, *os.File) {}, true},
+		"a restart": {func(t *testing.T, file *os.File) {
+			check(t, openDurable(t, file.Name()).Close())
+		}, true},
+		"a killed process": {func(t *testing.T, file *os.File) {
+			f, err := reopen(file.Name(), math.MaxInt64)
+			check(t, err)
+			check(t, f.release())
+		}, false},
+		"another program's write": {func(t *testing.T, file *os.File) {
+			// The time of change has the resolution of the kernel's tick.
+			for before := changeStamp(file.Name()); changeStamp(file.Name()) == before; {
+				_, err := file.WriteAt([]byte{2}, offset)
+				check(t, err)
+			}
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file, err := os.OpenFile(fill(t, 100, 1000), os.O_RDWR, 0)
+			check(t, err)
+			defer file.Close()
+			_, err = file.WriteAt(bytes.Repeat([]byte{1}, os.Getpagesize()), offset)
+			check(t, err)
+
+			e := openDurable(t, file.Name())
+			if isCached(t, file, offset) {
+				check(t, e.Close())
+				t.Skip("this file system keeps its files in the page cache")
+			}
+			_, err = file.ReadAt(make([]byte, 1), offset)
+			check(t, errors.Join(err, e.Close()))
+
+			tt.between(t, file)
+			defer openDurable(t, file.Name()).Close()
+			if cached := isCached(t, file, offset); cached != tt.cached {
+				t.Errorf("the page is cached: %t, want %t", cached, tt.cached)
+			}
+		})
 	}
 }
 

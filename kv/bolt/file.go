@@ -52,6 +52,8 @@ type file struct {
 
 	// stuck is set while bbolt begins or ends a transaction. If it panics there, it holds its locks forever.
 	stuck bool
+	// commitFailed is set once a commit has failed, after which the page cache may differ from the disk.
+	commitFailed bool
 
 	spans      spans
 	generation uint64  // the latest that was issued, to a span or to a view
@@ -239,6 +241,7 @@ func (f *file) store(tx *bbolt.Tx) error {
 	}
 	err := f.system.Commit(f.name, write)
 	if err != nil {
+		f.commitFailed = true
 		_ = tx.Rollback() // it fails if bbolt has done that
 	}
 	return err

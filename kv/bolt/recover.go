@@ -153,8 +153,11 @@ var errInUse = errors.New("another process is using it")
 // reopen opens an existing durable file. If that has at least deferFrom bytes, it may be unverified.
 func reopen(name string, deferFrom int64) (f *file, err error) {
 	// The caller may discard the log that leads to the state in the file, so a failed commit must not count.
-	if err := evict(name); err != nil {
-		return nil, err
+	clean := takeCleanStop(name)
+	if !clean {
+		if err := evict(name); err != nil {
+			return nil, err
+		}
 	}
 
 	f = newFile(name, true)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -87,6 +88,37 @@ func TestEngineKeepsLaterCommitsAfterAFailedSync(t *testing.T) {
 		check(f.t, engine.Close())
 		f.reboot()
 		f.expect(round, "after a reboot")
+	})
+}
+
+// A start after a clean stop keeps the cached pages. That must hold neither for a stop after a failed sync, nor for the clean stop
+// that has preceded it.
+func TestEngineTrustsTheCacheOnlyAfterACleanStop(t *testing.T) {
+	const round = 200 // its pages reach far into the file
+	forEachEngineFile(t, "full-pool", func(f *engineFile) {
+		saveAndStop := func(round byte) {
+			engine := f.open()
+			check(f.t, save(engine, round))
+			check(f.t, engine.Close())
+			if _, err := os.Stat(f.name + ".clean"); err != nil {
+				f.t.Errorf("round %d has not ended in a clean stop: %v", round, err)
+			}
+		}
+		saveAndStop(durableRounds + 1)
+
+		engine := f.open()
+		syscall.Sync() // so that the pool refuses only the pages of the commit
+		f.fillPool(0)
+		if save(engine, round) == nil {
+			f.t.Error("a save with a full pool succeeds")
+		}
+		f.set(Faults{})
+		check(f.t, engine.Close())
+
+		saveAndStop(round)
+		saveAndStop(round + 1)
+		f.reboot()
+		f.expect(round+1, "after a reboot")
 	})
 }
 
