@@ -38,7 +38,7 @@ const (
 	// EntryCommand holds a command for the state machine. The core does not interpret its data.
 	EntryCommand EntryKind = iota + 1
 	// EntryNoop is the first entry of a leader's term (dissertation §6.4). A leader also appends one after an
-	// InputResync, and to compare its disk with the others. It has no data.
+	// InputResync or an InputRecordTime, and to compare its disk with the others. It has no data.
 	EntryNoop
 	// EntryConfiguration changes the membership (dissertation §4). Its data is an encoded Configuration with the same
 	// EntryID as the entry.

@@ -63,7 +63,7 @@
 //
 // Features that can be read separately:
 //
-//	time.go                     entries that a leader proposes to advance log time
+//	time.go time_records.go     entries that a leader appends to advance log time, and to keep it across restarts
 //	version.go                  cluster versions, which select how commands behave
 //	resync.go panic.go          finding and replacing a wrong state, and naming the entry of a panic
 //	rescue.go                   recovering from permanent loss of quorum

@@ -20,6 +20,8 @@ type Options struct {
 	// reaches into a new period is split into two tasks there, so that the host can inspect the state at the same
 	// entries on every replica.
 	CheckpointTicks uint64
+	// TicksPerSecond sets how often a leader records the log time for a Timed state machine. Zero means 100.
+	TicksPerSecond uint64
 	// Persistent says that the state machine is a Persistent one with a disk. Resume sets it, together with Applied.
 	Persistent bool
 	// Anchor is the anchor of an Anchored state machine. Resume sets it too.
@@ -94,6 +96,8 @@ type Replica struct {
 	pending   pending
 	dueTimer  dueTimer
 	reads     reads
+	// staleClockAt is the end of the log when this leader last heard from a peer that had started; see time_records.go.
+	staleClockAt core.Index
 	// persistence does not change after startup. confirmed is set once a task has reached persistence.ahead.
 	persistence persistence
 	confirmed   bool
@@ -168,6 +172,7 @@ func (r *Replica) Tick(n, jitter uint32, hasJitter bool) {
 	r.maybeTakeSnapshot()
 	r.dueTimer.pause -= min(r.dueTimer.pause, uint64(n))
 	r.maybeProposeDue()
+	r.maybeRecordTime()
 }
 
 // SetPatience makes the replica wait that many ticks longer before it concludes that a peer or its disk has failed; see
@@ -232,6 +237,7 @@ func (r *Replica) WantJitter() bool { return r.wantJitter }
 // returns core.ErrBadMessage, and changes nothing, if no correct replica could have sent m. It returns a *HaltError if
 // the replica has halted.
 func (r *Replica) Receive(m *core.Message) error {
+	r.noteStartedPeer(m)
 	r.in.Kind, r.in.Message = core.InputMessage, m
 	return r.step()
 }
@@ -245,6 +251,9 @@ func (r *Replica) NextDeadline() uint32 {
 		next = min(next, deadline)
 	}
 	if ticks, waits := r.ticksUntilDue(); waits {
+		next = min(next, max(ticks, 1))
+	}
+	if ticks, waits := r.ticksUntilRecord(); waits {
 		next = min(next, max(ticks, 1))
 	}
 	if ticks, waits := r.ticksUntilSnapshot(); waits {
@@ -310,6 +319,7 @@ func (r *Replica) Campaign(tag uint64) {
 // Resign asks this replica to give up leadership and not to lead again until it is
 // restarted. Call it, and wait for the answer, before shutting the replica down.
 func (r *Replica) Resign(tag uint64) {
+	r.recordTimeBeforeResigning()
 	r.request(core.Input{Kind: core.InputResign, Tag: tag})
 }
 

@@ -58,6 +58,9 @@ type StateMachine interface {
 // Timed is a StateMachine whose state changes as time passes, such as a store whose keys expire. A state machine sees
 // log time advance only through commands, so nothing would expire in an idle cluster. The leader of a Timed state
 // machine therefore proposes a command itself when something is due.
+//
+// While something is scheduled, the leader also records its log time now and then, in entries that Apply does not get. A
+// deadline therefore does not start again when replicas restart, although log time pauses while no replica is running.
 type Timed interface {
 	StateMachine
 

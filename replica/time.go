@@ -11,7 +11,8 @@ import (
 //
 //	Task.Run calls Due -> due, command -> proposed when the clock reaches due -> applied, which calls Due again
 //
-// At most one such entry is in flight, and none while nothing is due. Followers only apply the leader's entry.
+// At most one such entry is in flight, and none while nothing is due. Followers only apply the leader's entry. Until then,
+// time_records.go keeps restarts from setting log time back.
 type dueTimer struct {
 	due     uint64 // log time
 	command dueCommand

@@ -88,6 +88,11 @@ func (l *loop) Event(e core.Event) { l.reporter.reportEvent(e) }
 // SaveFailed implements replica.Host.
 func (l *loop) SaveFailed(err error, retryTicks uint64) { l.saves.noteFailure(err, retryTicks) }
 
+// PausesTimeRecords tells the replica whether a simulation is waiting for the log to stop growing.
+func (l *loop) PausesTimeRecords() bool {
+	return l.auditor != nil && l.auditor.TimeRecordsPaused != nil && l.auditor.TimeRecordsPaused.Load()
+}
+
 // PausesTimer tells the replica whether a simulation is waiting for the cluster to become idle.
 func (l *loop) PausesTimer() bool {
 	return l.auditor != nil && l.auditor.TimersPaused != nil && l.auditor.TimersPaused.Load()

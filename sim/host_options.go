@@ -52,7 +52,7 @@ func (h *host) outermost() replica.Host {
 	if h.w.scenario.Host.ReadsChunks {
 		next = chunkReader{next, h}
 	}
-	return next
+	return recordPauser{next, h.w}
 }
 
 // reportRead reports the result of one of the host's reads. It returns false if there is none.

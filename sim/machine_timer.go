@@ -29,6 +29,8 @@ type machineTimer struct {
 	due     uint64 // the latest result that had a command, or zero
 	stopAt  uint64 // in virtual time; zero until the timer has advanced after the faults
 	stopped bool
+	// scheduled is set if the latest result had a command.
+	scheduled bool
 	// catchingUp is set if the timer was still due when it last advanced.
 	catchingUp bool
 }
@@ -40,6 +42,7 @@ func (m *tracedMachine) Due() (time uint64, command []byte) {
 		return 0, nil
 	}
 	time, command = timed.Due()
+	m.timer.scheduled = command != nil
 	if command == nil {
 		return time, nil
 	}
@@ -97,3 +100,15 @@ func (m *tracedMachine) timerAdvancesTo(due uint64) bool {
 	}
 	return due > m.timer.due && due != m.task.Entries[len(m.task.Entries)-1].Time
 }
+
+// A recordPauser is the outermost Host of each replica. It ends a leader's records of the log time with the faults, because a
+// slow disk or link may take longer than their interval, and the replicas would never converge.
+type recordPauser struct {
+	replica.Host
+	w *world
+}
+
+// PausesTimeRecords is an optional method of replica.Host.
+func (p recordPauser) PausesTimeRecords() bool { return p.w.phase != phaseFaults }
+
+func ticksPerSecond(s *Scenario) uint64 { return max(1e9/s.TickNanos, 1) }

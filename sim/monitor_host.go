@@ -48,6 +48,7 @@ type observed struct {
 	stepDowns         stepDownCheck
 	snapshotTransfers snapshotTransferCheck
 	chunks            chunkCheck
+	timeRecords       timeRecordCheck
 
 	strict    bool // Scenario.Strict applies to this process
 	elections elections
@@ -71,6 +72,7 @@ func (mon *replicaMonitor) beforeStart() {
 		stepDowns:         stepDownCheck{host: h},
 		snapshotTransfers: snapshotTransferCheck{host: h},
 		chunks:            chunkCheck{host: h, transfers: &mon.snapshotTransfers},
+		timeRecords:       timeRecordCheck{host: h},
 	}
 	mon.maybeTryDisk()
 }
@@ -522,6 +524,7 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 		mon.checkChunksAnswered()
 		if s.Role == core.RoleLeader {
 			mon.snapshotTransfers.afterTurn(s.Term)
+			mon.timeRecords.afterTurn()
 		}
 		mon.checkElectionTurn(now)
 		mon.transfers.afterTurn(&s)

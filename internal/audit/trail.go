@@ -67,6 +67,8 @@ type Trail struct {
 	Overlooked func() string
 	// TimersPaused, if not nil, is true while the timer of a replica.Timed state machine must come to rest.
 	TimersPaused *atomic.Bool
+	// TimeRecordsPaused, if not nil, is true while a leader must not record the log time.
+	TimeRecordsPaused *atomic.Bool
 
 	mu      sync.Mutex
 	gauges  Gauges

@@ -235,6 +235,7 @@ func (c *Cluster) Converged(ctx context.Context) error {
 
 func (w standalone) AwaitRecovery() {
 	w.timersPaused.Store(w.EndlessTimers)
+	w.timeRecordsPaused.Store(true)
 	c := w.current()
 	ok := w.Await("convergence", c.Converged)
 	for _, n := range c.Members() {
@@ -252,6 +253,7 @@ func (w standalone) AwaitRecovery() {
 
 // AwaitIdle waits until all replicas of each set have the same state, and nothing left to do.
 func (w *World) AwaitIdle() {
+	w.timeRecordsPaused.Store(true)
 	for _, set := range w.deployment.Sets() {
 		w.Await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
 	}

@@ -46,6 +46,7 @@ func (r *Replica) audit(c *server.Config) (end func()) {
 	r.phases = make(chan struct{}, 1)
 	r.trail = audit.NewTrail(&observer{Replica: r})
 	r.trail.TimersPaused = &r.world.timersPaused
+	r.trail.TimeRecordsPaused = &r.world.timeRecordsPaused
 	serverenv.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 

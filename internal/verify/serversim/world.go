@@ -46,6 +46,7 @@ type World struct {
 	calmNeeded          atomic.Int32 // by this many steps
 	quiet               atomic.Bool  // see keepQuiet
 	timersPaused        atomic.Bool
+	timeRecordsPaused   atomic.Bool
 	readOnly            atomic.Int32
 	impatient           atomic.Int32 // see overlappingCalls
 	tearing             atomic.Int32 // reasons for answers to break off

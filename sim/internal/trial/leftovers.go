@@ -27,6 +27,7 @@ var exemptions = []exemption{
 	{"they are timers that always run, with their random numbers", `Raft.clock Raft.electionElapsed Raft.electionTimeout
 		Raft.contactTicks Raft.jitter Raft.jitterUsed Config.Jitter`},
 	{"they are measurements", "diskMonitor.latencyTicks diskMonitor.measuredAt Raft.applyRounds"},
+	{"it counts only while the log ends there", "Replica.staleClockAt"},
 	{"a replica waits for its members or for lost entries only after a start", "Raft.waitReported"},
 	{"failed transfers are remembered until one lasts", "Raft.preference"},
 	{"a restarted replica has not heard of the leader", "Replica.leader Raft.leader"},
