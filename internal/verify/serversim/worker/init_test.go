@@ -1,5 +1,12 @@
 package worker
 
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+)
 
 func init() { testsize.CollectLessOften() }
+
+// A service does not start in the host's time zone, unless that is UTC, as it is in the engine.
+func init() { time.Local = time.FixedZone("UTC", 0) }
