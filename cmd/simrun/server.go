@@ -70,9 +70,10 @@ lists them all.`
 			"give every seed a plan with several groups on each machine")
 		sub.Flags().BoolVar(&s.only.Short, "short", false, "give every seed a short run")
 		sub.Flags().BoolVar(&s.only.Long, "long", false, "give every seed a long run")
-		sub.MarkFlagsMutuallyExclusive("groups", "short", "long")
+		sub.Flags().BoolVar(&s.only.Wipes, "wipes", false, "give every seed a short run in which founders lose their disks")
+		sub.MarkFlagsMutuallyExclusive("groups", "short", "long", "wipes")
 	}
-	c.hunt.MarkFlagsMutuallyExclusive("guided", "short")
+	c.hunt.MarkFlagsMutuallyExclusive("guided", "short", "wipes")
 	cmd.AddCommand(p.serverTest())
 	return cmd
 }

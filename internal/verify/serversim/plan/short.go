@@ -137,7 +137,11 @@ func (p *Plan) checkShort() error {
 	}
 
 	var names []string
-	for _, s := range shortSteps {
+	possible := shortSteps
+	if p.Has(Wipe) {
+		possible = wipeSteps
+	}
+	for _, s := range possible {
 		names = append(names, Name(Step{Kind: s.kind, Form: s.form}))
 	}
 	for i, s := range p.Steps {

@@ -2,6 +2,7 @@ package short
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -40,6 +41,8 @@ type node struct {
 	id   core.ReplicaID
 	ip   string
 	disk *hardware.Disk
+
+	wiped atomic.Bool
 
 	// The run's lock guards the remaining fields.
 	process        *process // the latest, or nil
@@ -116,7 +119,10 @@ func (p *process) run(dir string) {
 	if err == nil {
 		err = p.monitor()
 	}
-	if err != nil && !p.system.Faulted() && p.alive.Err() == nil {
+	switch {
+	case p.node.wiped.Load() && errors.Is(err, server.ErrDirectory):
+		p.node.hold() // the refusal is permanent
+	case err != nil && !p.system.Faulted() && p.alive.Err() == nil:
 		r.Fail(plan.NoHalt, fmt.Sprintf("%v has stopped although its disk has not failed: %v", p.node, err))
 	}
 	engine.Sleep(p.alive, between(r.plan.Pause, election)) // requests still arrive until the process exits

@@ -66,6 +66,7 @@ type run struct {
 	used             atomic.Int32 // the number of nodes that have been started
 	lagging, tearing atomic.Int32 // the steps in progress
 	healed           atomic.Bool
+	foundingWiped    atomic.Bool          // a disk was wiped before the first write was acknowledged
 	leader           atomic.Pointer[node] // the last to be elected
 	struck           atomic.Pointer[node] // the target of the latest step, or nil
 
@@ -76,6 +77,8 @@ type run struct {
 	watches  []*watch
 	watched  int            // the length of the latest value that the watcher knows
 	expiring []func() error // each returns nil once its key has expired
+	// lateReturns restart the wiped nodes that wait for the end of the run.
+	lateReturns []func()
 	// finalChecks run after the last step. Each is repeated until it returns nil, which means that it got its answers.
 	finalChecks []func(context.Context) error
 }
@@ -93,7 +96,11 @@ func Run(t *testing.T, p *plan.Plan, timeline io.Writer) plan.Result {
 	return engine.Run(t, config, func(w *engine.World) plan.Requests {
 		r.World = w
 		r.setUp()
-		if r.awaitValue(r.nodes[0]).acknowledged() {
+		switch {
+		case p.Has(plan.Wipe):
+			r.execute()
+			r.finishWipes()
+		case r.awaitValue(r.nodes[0]).acknowledged():
 			r.execute()
 			r.finish()
 		}
@@ -110,7 +117,7 @@ func (r *run) setUp() {
 		r.nodes = append(r.nodes, r.newNode(site))
 	}
 	r.leader.Store(r.nodes[0])
-	r.reconfigures = oneIn(4)
+	r.reconfigures = oneIn(4) && !r.plan.Has(plan.Wipe)
 
 	switch r.plan.Short {
 	case plan.ServerProtocol:
@@ -159,7 +166,7 @@ func (r *run) execute() {
 
 // finish waits for the cluster to serve again, ends with a power loss everywhere, and judges the history.
 func (r *run) finish() {
-	r.await("the last calls", func(context.Context) error { return unless(r.clients.Load() == 0, "some have not returned") })
+	r.awaitClients()
 	if r.Context().Err() != nil {
 		return
 	}
@@ -237,6 +244,10 @@ func (r *run) await(what string, attempt func(context.Context) error) {
 		}
 	}
 	r.Fail(plan.Recovery, fmt.Sprintf("the wait for %s has lasted %v without any fault: %v", what, recoveryBound, err))
+}
+
+func (r *run) awaitClients() {
+	r.await("the last calls", func(context.Context) error { return unless(r.clients.Load() == 0, "some have not returned") })
 }
 
 func (r *run) awaitValue(n *node) *call {

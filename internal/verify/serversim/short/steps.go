@@ -34,6 +34,8 @@ func (r *run) strike(s plan.Step) {
 	switch s.Kind {
 	case plan.Crash, plan.PowerLoss:
 		defer n.down(s.Kind == plan.PowerLoss)()
+	case plan.Wipe:
+		defer r.wipe(n)()
 	case plan.Blackout:
 		for _, n := range r.started() { // any majority may be the first to return
 			time.AfterFunc(rand.N(s.For+1), n.down(true))
