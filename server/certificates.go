@@ -37,16 +37,11 @@ func (v *certificates) certified(c net.Conn, id core.ReplicaID) bool {
 		(given != "" && names(c, given))
 }
 
-// isJoining reports whether this replica has neither data nor members. One that has data belongs to a running cluster, which a
-// further check must not stop.
-func (v *certificates) isJoining() bool {
-	return v.published.isEmpty() && len(v.published.membership().latest.Voters) == 0
-}
-
 // vet decides whether a joining replica refuses a peer that has dialed it. The hellos have been sent by then, so the peer
-// learns the reason at its next attempt, which is vetted again.
+// learns the reason at its next attempt, which is vetted again. A replica that has data belongs to a running cluster, which a
+// further check must not stop.
 func (v *certificates) vet(h *transport.Handshake, theirs *introduction) {
-	if !v.isJoining() || peerCertificate(h.Conn) == nil {
+	if !v.published.isBlank() || peerCertificate(h.Conn) == nil {
 		return
 	}
 	reason := v.judge(h, theirs)
@@ -61,7 +56,7 @@ func (v *certificates) vet(h *transport.Handshake, theirs *introduction) {
 
 // refusal returns what vet has last decided about a peer, or zero once this replica has joined.
 func (v *certificates) refusal(peer core.ReplicaID) transport.Refusal {
-	if !v.isJoining() {
+	if !v.published.isBlank() {
 		return 0
 	}
 	v.mu.Lock()

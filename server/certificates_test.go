@@ -49,7 +49,7 @@ func (c *tlsCluster) nameless() *testca.Pair {
 func (c *tlsCluster) foreign() *testca.Pair { return testca.New().Issue(x509.Certificate{}) }
 
 // start starts or restarts a replica with a client certificate.
-func (c *tlsCluster) start(id core.ReplicaID, client *testca.Pair, founding []core.Member) *Server {
+func (c *tlsCluster) start(id core.ReplicaID, client *testca.Pair, founding []core.Member, changes ...func(*Config)) *Server {
 	c.t.Helper()
 	listener := c.listeners[id]
 	if old := c.servers[id]; old != nil {
@@ -59,11 +59,15 @@ func (c *tlsCluster) start(id core.ReplicaID, client *testca.Pair, founding []co
 	accepts := &tls.Config{Certificates: []tls.Certificate{c.named().Certificate}, ClientCAs: testca.Pool(c.ca),
 		ClientAuth: tls.RequireAndVerifyClientCert}
 	dialer := &tls.Dialer{Config: &tls.Config{Certificates: []tls.Certificate{client.Certificate}, RootCAs: testca.Pool(c.ca)}}
-	s, err := Start(Config{ID: id, Cluster: 1, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Founding: founding,
+	config := Config{ID: id, Cluster: 1, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Founding: founding,
 		Machine: kv.New(kv.DefaultLimits()), Listener: tls.NewListener(listener, accepts),
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", address)
-		}})
+		}}
+	for _, change := range changes {
+		change(&config)
+	}
+	s, err := Start(config)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -201,7 +205,7 @@ func TestRunningClusterWithWrongCertificatesKeepsWorking(t *testing.T) {
 	t.Parallel()
 	c := newTLSCluster(t)
 	hideUnlisted(c.start(2, c.named(), nil))
-	c.start(1, c.named(), c.members)
+	c.start(1, c.named(), c.members, foundsWithAMajority)
 	c.read(1)
 	_ = c.servers[1].Close()
 

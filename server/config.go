@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/listener"
 )
 
 // Config configures a replica. ID, Cluster, Dir, Machine and Listener are required.
@@ -39,15 +41,16 @@ type Config struct {
 	// start, Founding only supplies further addresses at which to look for those members. Start refuses to found a cluster beside the
 	// files of hashicorp/raft.
 	//
+	// A new cluster begins once all founders have reached each other. Until then, each logs for whom it waits.
+	//
 	// A member's address is its peer address, optionally followed by a space and any text, such as a client address.
 	// RefusedError reports the leader's whole address; see SplitAddress.
 	Founding []core.Member
 	// Address is this replica's own address as a member; the default is the one in Founding. If it differs from that of
 	// the previous start, the replica has moved: it tells its peers, and updates its address in the membership.
 	Address string
-	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start. Without
-	// it, if a majority of the founders lose their data while the rest are unreachable, they bootstrap a new, empty
-	// cluster.
+	// ForbidFounding makes Start refuse an empty directory if Founding is set. Founders that have all lost their disks cannot
+	// tell that from a first start, and found an empty cluster. With this set after the first start, they stay down instead.
 	ForbidFounding bool
 	// Machine is the state machine. It must be new and empty, and the server rebuilds its state from the snapshot and the
 	// log, unless it is a replica.Persistent, which resumes from its own disk. Until Close, access it only through
@@ -61,8 +64,10 @@ type Config struct {
 	// SegmentBytes is the size of the write-ahead log's files, which are allocated in advance: from 64 KiB to 4 GiB, and
 	// 16 MiB by default. A small size suits a process with many replicas. It may change between starts.
 	SegmentBytes int64
-	// Listener accepts connections from peers. The server takes ownership, and closes it, even if Start fails. For TLS,
-	// pass a listener from tls.NewListener and set Dial.
+	// Listener accepts connections from peers. The server takes ownership, and closes it, even if Start fails.
+	//
+	// Unless it listens on loopback, peers must authenticate each other: pass a listener from tls.NewListener whose ClientAuth is
+	// tls.RequireAndVerifyClientCert, and set Dial. A connection that wraps a tls.Conn must have its method ConnectionState.
 	//
 	// A replica's certificates must name the host in its member's address. If the listener asks for client certificates, that holds
 	// for those too. With client certificates, a new replica dials its peer back, and does not join if a certificate is refused; its
@@ -70,6 +75,9 @@ type Config struct {
 	Listener net.Listener
 	// Dial connects to a peer. The default is plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// TrustNetwork admits peers without a verified certificate, although other machines can reach Listener. Whoever can connect can
+	// then read and change all data. Set it if a firewall, a service mesh or your own Listener keeps strangers out.
+	TrustNetwork bool
 	// Tick is the unit of time; the default is 10 ms. ElectionTicks is the minimum election timeout (default 30), and
 	// HeartbeatTicks the heartbeat interval (default 5); see core.Config. All three must be the same on all replicas.
 	// Log time is counted in ticks, so Tick is permanent: a data directory, a backup and a peer refuse any other value.
@@ -114,7 +122,7 @@ type Config struct {
 	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
 	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
 	Record string
-	// Logger receives operational messages. The default discards them. The replica never waits for the handler's Handle,
+	// Logger receives operational messages. The default is slog.Default(). The replica never waits for the handler's Handle,
 	// which runs on a goroutine of its own. If that falls 1 MiB behind, the oldest lines are dropped; see
 	// Measures.LogLinesDropped. A replica that stops waits up to a second for its last lines.
 	Logger *slog.Logger
@@ -144,8 +152,13 @@ func (c *Config) Check() error {
 	founder := func(m core.Member) bool { return m.ID == c.ID }
 	add(len(c.Founding) > 0 && !slices.ContainsFunc(c.Founding, founder),
 		"this replica is not among the Founding members")
+	if err := c.guard().Check(c.Dial == nil); err != nil {
+		errs = append(errs, fmt.Errorf("server: %w", err))
+	}
 	return errors.Join(append(errs, c.Tuning().check())...)
 }
+
+func (c *Config) guard() listener.Guard { return listener.NewGuard(c.Listener, c.TrustNetwork) }
 
 func (c *Config) setDefaults() {
 	if c.Dial == nil {

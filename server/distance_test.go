@@ -39,6 +39,7 @@ func (n wan) connect(c *Config) {
 	host := n.NewHost(streams.Site(c.ID), address)
 	_ = c.Listener.Close()
 	c.Listener = host.Listen(address)
+	c.TrustNetwork = true
 	c.Dial = func(ctx context.Context, to string) (net.Conn, error) {
 		conn, err := host.Dial(ctx, to)
 		if err != nil {

@@ -2,7 +2,9 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 )
 
@@ -29,18 +32,101 @@ func (l *lab) join(at *Server, id core.ReplicaID, changes ...func(*Config)) *Ser
 	return s
 }
 
-func TestMajorityFounds(t *testing.T) {
+// wantNoService checks that a replica neither takes a write nor answers a read.
+func (l *lab) wantNoService(s *Server) {
+	l.t.Helper()
+	if _, err := s.Submit(l.within(time.Minute), kv.AppendCommand(nil, &incrementN)); err == nil || errors.Is(err, ErrUnknown) {
+		l.t.Errorf("a write at replica %d ends with %v", s.config.ID, err)
+	}
+	if _, err := s.SubmitRead(l.within(time.Second), nil, Linearizable); err == nil {
+		l.t.Errorf("replica %d answers a read", s.config.ID)
+	}
+}
+
+func TestFoundingNeedsAllFounders(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		first := l.start(1)
 		if _, err := first.Read(l.within(time.Second), nil, Stale); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("a stale read before the founders were tried: %v", err)
 		}
-		l.start(2)
+		l.wantNoService(l.start(2))
+		l.start(3)
 		l.submit(first, put("k", "v"))
-		if got := l.get(l.start(3), "k"); got != "v" {
-			t.Errorf("the late founder reads %q", got)
+	})
+}
+
+// foundsWithAMajority gives a founder the rule of v0.10.0, whose clusters may have founders that have never run.
+func foundsWithAMajority(c *Config) { c.env.GuardsFounding = true }
+
+// foundWithout founds a cluster of three as v0.10.0 could, with only two of them.
+func (l *lab) foundWithout(absent core.ReplicaID) {
+	l.t.Helper()
+	for id := core.ReplicaID(1); id <= 3; id++ {
+		if id != absent {
+			l.start(id, foundsWithAMajority)
 		}
+	}
+	l.submit(l.servers[absent%3+1], put("k", "v"))
+}
+
+// A founder starts for the first time when another has died. The third is either the leader, or a candidate that needs its vote.
+func TestLateFounderJoinsAClusterThatExists(t *testing.T) {
+	t.Parallel()
+	for _, leaderRemains := range []bool{true, false} {
+		inLab(t, func(l *lab) {
+			l.foundWithout(3)
+			leader := leads(l.t, []*Server{l.servers[1], l.servers[2]}).config.ID
+			if leaderRemains {
+				l.stop(3 - leader)
+			} else {
+				l.stop(leader)
+			}
+			late := l.start(3)
+			l.submit(late, put("other", "w"))
+			if got := l.get(late, "k"); got != "v" {
+				t.Errorf("the late founder reads %q", got)
+			}
+		})
+	}
+}
+
+func TestWipedFounderAndALateOneFoundNothing(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.foundWithout(3)
+		l.stop(1)
+		l.wipe(2)
+		l.start(2)
+		l.wantNoService(l.start(3))
+	})
+}
+
+// Replica 4 has replaced 2, and has never met 3. It acknowledges a write together with 1, and then loses its disk.
+func TestWipedJoinerElectsNoOne(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		firewall := func(c *Config) {
+			dial := c.Dial
+			c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				if c.ID >= 3 && address >= "3" {
+					return nil, errors.New("unreachable")
+				}
+				return dial(ctx, address)
+			}
+		}
+		l.startThree(firewall)
+		_, err := l.servers[1].SubmitTransfer(l.within(time.Minute), 1)
+		l.must(err)
+		l.join(l.servers[1], 4, firewall)
+		l.change(l.servers[1], confchange.Remove, 2)
+		l.stop(2, 3)
+		l.submit(l.servers[1], put("k", "v"))
+
+		l.stop(1)
+		l.wipe(4)
+		l.start(4, foundedBy())
+		l.wantNoService(l.start(3))
 	})
 }
 
@@ -49,8 +135,7 @@ func TestLateFounderWithAnotherListCanJoin(t *testing.T) {
 	t.Parallel()
 	for _, list := range [][]core.ReplicaID{{1, 2, 3, 4}, {2, 3}} {
 		inLab(t, func(l *lab) {
-			l.start(2)
-			l.submit(l.start(1), put("k", "v"))
+			l.foundWithout(3)
 			l.join(l.servers[1], 4)
 			l.stop(1, 2, 4)
 			l.start(4, foundedBy())
@@ -58,6 +143,7 @@ func TestLateFounderWithAnotherListCanJoin(t *testing.T) {
 
 			l.must(os.RemoveAll(l.dirOf(3)))
 			l.start(1)
+			l.start(2) // an empty replica that joins helps to elect no leader
 			late := l.start(3, foundedBy())
 			time.Sleep(10 * time.Second)
 			if got := l.get(late, "k"); got != "v" {
@@ -75,7 +161,7 @@ func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
 		l.wipe(2, 3)
 		l.stop(1)
 		second, third := l.start(2), l.start(3)
-		time.Sleep(foundingGrace * 3 / 4) // the replica with the data starts last
+		l.wantNoService(second) // the replica with the data starts last
 		l.start(1)
 		time.Sleep(5 * time.Second)
 		for _, s := range []*Server{second, third} {
@@ -88,15 +174,14 @@ func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
 	})
 }
 
-// What could not be prevented ends as soon as a replica with the data returns.
+// A second cluster, as v0.10.0 could found it, ends as soon as a replica with the data returns.
 func TestSecondClusterStopsWhenFound(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.startThree()
 		l.wipe(2, 3)
 		l.stop(1)
-		l.start(3)
-		l.submit(l.start(2), put("k", "v"))
+		l.foundWithout(1)
 		l.start(1)
 		time.Sleep(5 * time.Second)
 		if l.servers[1].Err() != nil || l.servers[2].Err() == nil || l.servers[3].Err() == nil {

@@ -116,6 +116,7 @@ func (l *loop) iterate() bool {
 	if !l.founded {
 		l.ticker.skipTicks()
 		l.founded = founded
+		l.founding.maybeReport(l.now)
 	}
 
 	l.ticker.deliverTicks()
@@ -160,6 +161,8 @@ func (l *loop) step(b *batch) {
 	for _, a := range b.messages {
 		if l.founded {
 			l.receive(&a.message)
+		} else {
+			l.founding.noteMessage(&a.message)
 		}
 		a.release()
 	}
@@ -189,6 +192,8 @@ func (l *loop) receive(m *core.Message) {
 	switch {
 	case l.health.declines(m), l.repairer.drops(m), l.seat.Yields(m, l.electionTimeout):
 		return
+	case isCandidateWithEntries(m) && l.publisher.isBlank():
+		return // this may be a member that has lost its disk; see founding.go
 	case m.Kind == core.KindInstallSnapshot && !l.space.takesSnapshots():
 		return
 	case m.Kind == core.KindAppendEntries:

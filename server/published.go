@@ -59,6 +59,9 @@ func (p *published) isJoining() bool { return !p.joined.Load() }
 // isEmpty reports whether the replica has neither a term nor an entry.
 func (p *published) isEmpty() bool { return p.empty.Load() }
 
+// isBlank reports whether the replica is empty, and knows no members either.
+func (p *published) isBlank() bool { return p.isEmpty() && len(p.membership().latest.Voters) == 0 }
+
 // snapshot returns the index of the latest snapshot, and its size before compression.
 func (p *published) snapshot() (index core.Index, bytes int64) {
 	return core.Index(p.snapshotIndex.Load()), p.snapshotBytes.Load()

@@ -150,8 +150,8 @@ func newServer(c Config) *Server {
 	s.inbox.init(c.Limits.UnappliedBytes)
 
 	// The transport does not call the handler until it has addresses; see connectPeers.
-	s.peers = transport.New(s.lifetime.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: uptime.read,
-		Tick: c.Tick, Seat: c.env.Seat, DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
+	s.peers = transport.New(s.lifetime.context, transport.Config{Listener: c.Listener, Guard: c.guard(), Dial: c.guard().Dial(c.Dial),
+		Uptime: uptime.read, Tick: c.Tick, Seat: c.env.Seat, DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
 		PublicError: helloErrorOf, Answer: c.env.Answer}, &s.handler)
 	s.versions.init(c.Machine)
 	return s
@@ -206,7 +206,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 	l.versions = &s.versions
 	l.disk = &s.disk
 	l.backups = s.backups
-	l.founding = new(founding)
+	l.founding = &founding{logger: s.logger, vouched: c.env.GuardsFounding}
 	l.supersession = supersession{logger: s.logger, dir: s.dir, inbox: &s.inbox, marked: make(chan struct{})}
 	l.finisher = &finisher{id: c.ID, resumed: data.options, logger: s.logger, ownLog: s.ownLog, dir: s.dir,
 		lifetime: &s.lifetime, supersession: &l.supersession}

@@ -35,8 +35,7 @@ func TestFoundersWithoutTheListFailOver(t *testing.T) {
 func TestLateFounderWithoutTheListLearnsTheMembers(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
-		l.start(2)
-		l.submit(l.start(1), put("k", "v"))
+		l.foundWithout(3)
 		late := l.start(3, foundedBy())
 		time.Sleep(5 * time.Second)
 		l.wantVoters(late, 1, 2, 3)

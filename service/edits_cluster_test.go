@@ -110,7 +110,7 @@ func (c *bubbleCluster) start(i int, s *Service[[]string]) error {
 	}
 
 	config := server.Config{ID: c.founding[i].ID, Cluster: 1, Dir: dir, Founding: c.founding, Address: c.founding[i].Address,
-		Listener: host.Listen(c.founding[i].Address), Logger: slog.New(slog.DiscardHandler)}
+		Listener: host.Listen(c.founding[i].Address), TrustNetwork: true, Logger: slog.New(slog.DiscardHandler)}
 	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := host.Dial(ctx, address)
 		if err != nil {

@@ -30,7 +30,7 @@ func TestSimulatedProgram(t *testing.T) {
 		}
 		for i, host := range simulatedHosts {
 			w.Machine(host, func(dir string) error {
-				os.Args = []string{"sharded", "-dir", dir, "-address", addresses[i], "-founders", strings.Join(addresses[:3], ",")}
+				os.Args = []string{"sharded", "-trust-network", "-dir", dir, "-address", addresses[i], "-founders", strings.Join(addresses[:3], ",")}
 				main()
 				return nil
 			})

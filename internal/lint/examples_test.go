@@ -2,6 +2,8 @@ package lint
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -96,6 +99,51 @@ func addAndRead(ctx context.Context, id core.ReplicaID, dir string, founders []c
 		return fmt.Errorf("Read returned %q, %v; want 1", result.Reply, err)
 	}
 	return nil
+}
+
+func useMutualTLS(config *server.Config, certificate tls.Certificate, ca *x509.CertPool) {
+	mutual := &tls.Config{
+		Certificates: []tls.Certificate{certificate},
+		RootCAs:      ca,
+		ClientCAs:    ca,
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+	}
+	config.Listener = tls.NewListener(config.Listener, mutual)
+	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		return (&tls.Dialer{Config: mutual}).DialContext(ctx, "tcp", address)
+	}
+}
+
+func TestManualTLS(t *testing.T) {
+	ca := testca.New()
+	var founders []core.Member
+	var configs []server.Config
+	for id := core.ReplicaID(1); id <= 2; id++ {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		founders = append(founders, core.Member{ID: id, Address: listener.Addr().String()})
+		configs = append(configs, server.Config{ID: id, Cluster: 1, Dir: t.TempDir(), Machine: &counter{},
+			Listener: testca.Exposed{Listener: listener}})
+	}
+
+	var last *server.Server
+	for _, config := range configs {
+		config.Founding = founders
+		useMutualTLS(&config, ca.Issue(x509.Certificate{}).Certificate, testca.Pool(ca))
+		s, err := server.Start(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		last = s
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := last.Submit(ctx, []byte("add")); err != nil {
+		t.Error(err)
+	}
 }
 
 // replaceMember adds replica 4, waits until it votes, and removes replica 3.

@@ -19,10 +19,10 @@ func Of(logger *slog.Logger) *Queue {
 }
 
 // Wrap returns a logger whose records pass through q on their way to the handler of logger. Only the handler's Handle is
-// deferred, so its other methods must not block. A logger that has a queue is returned as it is, and a nil one discards.
+// deferred, so its other methods must not block. A logger that has a queue is returned as it is, and nil means slog.Default().
 func (q *Queue) Wrap(logger *slog.Logger) *slog.Logger {
 	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
+		logger = slog.Default()
 	}
 	if Of(logger) != nil {
 		return logger

@@ -22,6 +22,8 @@ type Env struct {
 	// Seat, if not nil, has the budgets and the time base of a multiraft.Host. The host then also supplies the inbound
 	// streams, and the server has no listener.
 	Seat *Seat
+	// GuardsFounding is set if the caller rules out a second founding itself, so that a majority of the founders suffices.
+	GuardsFounding bool
 	// FounderMoved is set if Config.Founding has an earlier address of this replica than Config.Address. Only its first start
 	// needs that.
 	FounderMoved bool

@@ -148,6 +148,7 @@ func (n *node) boot() Config {
 	n.unmount = system.Mount(n.dir, n.process)
 	socket := n.socket
 	c := Config{Cluster: 7, Dir: n.dir, Address: n.address, Listener: socket.Listen(addrs.Peer(n.address)), LogMemoryBytes: n.w.logBytes,
+		TrustNetwork: true,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := socket.Dial(ctx, address)
 			if err != nil {

@@ -98,6 +98,7 @@ func (l *launcher) configure(g *group, founds bool) (*server.Config, error) {
 		c.Address = l.config.Address
 		c.Listener = l.config.Listener // launch replaces this and Dial
 		c.Dial = nil
+		c.TrustNetwork = true // the host has authenticated its peers
 	}
 	fix()
 	c.Listener = nil
@@ -166,6 +167,7 @@ func (l *launcher) launch(g *group, c *server.Config, running records.Record) (e
 	r.seat.Moved = l.isListedElsewhere(g)
 	env := serverenv.EnvOf(c)
 	env.Seat = &r.seat
+	env.GuardsFounding = true
 	l.audit(env.Audit)
 	if !g.unjournaled {
 		env.Journal = l.journal

@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/listener"
 )
 
 // Config configures a node whose state machines have the type M.
@@ -80,7 +81,7 @@ func (c *Config[M]) complete() error {
 		s.Address = s.Listener.Addr().String()
 	}
 	if s.Logger == nil {
-		s.Logger = slog.New(slog.DiscardHandler)
+		s.Logger = slog.Default()
 	}
 
 	// A node may wait long for its first replica, and should report that replica's settings now.
@@ -149,9 +150,13 @@ func (c *Config[M]) replica(r record) server.Config {
 	return s
 }
 
+func (c *Config[M]) guard() listener.Guard {
+	return listener.NewGuard(c.Server.Listener, c.Server.TrustNetwork)
+}
+
 func (c *Config[M]) dial(ctx context.Context, address string) (net.Conn, error) {
 	if c.Server.Dial != nil {
-		return c.Server.Dial(ctx, address)
+		return c.guard().Dial(c.Server.Dial)(ctx, address)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }

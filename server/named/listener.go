@@ -51,6 +51,13 @@ func (n *Node[M]) route(raw net.Conn) {
 	if err != nil {
 		return
 	}
+	err = n.config.guard().CheckAccepted(raw)
+	if err != nil { // such a peer keeps calling, so only the first call is logged
+		n.warnOfUnauthenticated.Do(func() {
+			n.config.Server.Logger.Warn("a connection was refused", "from", raw.RemoteAddr(), "error", err)
+		})
+		return
+	}
 	c := unread(raw, first)
 
 	if string(first) == magic {

@@ -49,9 +49,10 @@ type Node[M replica.StateMachine] struct {
 	joining       atomic.Bool // the node has not been a member since Start, so it asks to become one
 	replicaCalled atomic.Bool // a replica has dialed the node while it had none
 
-	readySince     time.Time // since when all rounds have permitted a founding; only watchPeers uses it
-	stall          stall     // only watchPeers uses it
-	warnOfStranger sync.Once // see serve
+	readySince            time.Time // since when all rounds have permitted a founding; only watchPeers uses it
+	stall                 stall     // only watchPeers uses it
+	warnOfStranger        sync.Once // see serve
+	warnOfUnauthenticated sync.Once // see route
 
 	addresses  addressBook
 	sole       soleFounding

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
@@ -91,6 +92,7 @@ func (n *Node[M]) startReplica(next record, c server.Config) (err error) {
 	recorded := make(chan struct{})
 	if len(c.Founding) > 1 {
 		c.Dial = n.dialAfter(recorded)
+		serverenv.EnvOf(&c).GuardsFounding = true
 	}
 	r.Server, err = server.Start(c)
 	if err != nil {

@@ -156,7 +156,7 @@ func (h *host) config(r *run) Config[*register] {
 		NewMachine: func(dir string) (*register, error) { return h.newMachine(r, dir), nil },
 		Server: server.Config{Dir: r.dir, Address: r.address + " clients of " + h.machine, Logger: h.logger(h.machine),
 			Listener: must(net.Listen("tcp", r.address)), SegmentBytes: 64 << 10, SnapshotInterval: h.snapshotInterval,
-			Tick: 200 * time.Millisecond, ElectionTicks: 4, HeartbeatTicks: 1}}
+			Tick: 200 * time.Millisecond, ElectionTicks: 4, HeartbeatTicks: 1, TrustNetwork: h.ca == nil}}
 	if h.bootstrap {
 		c.Founders = []string{h.name}
 	}

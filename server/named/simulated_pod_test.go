@@ -177,7 +177,7 @@ func (p *pod) config(dir string, disk *podDisk) Config[*register] {
 	c := Config[*register]{Name: p.name, Join: p.join,
 		NewMachine: func(dir string) (*register, error) { return p.newMachine(dir, disk), nil },
 		Server: server.Config{Dir: dir, Address: p.address(), Listener: must(net.Listen("tcp", podPort)), SegmentBytes: 64 << 10,
-			Tick: 250 * time.Millisecond, ElectionTicks: 4, HeartbeatTicks: 1}}
+			Tick: 250 * time.Millisecond, ElectionTicks: 4, HeartbeatTicks: 1, TrustNetwork: p.ca == nil, Logger: slog.New(slog.DiscardHandler)}}
 	c.lookUpHost = p.lookUpHost
 	c.Server.Logger = slog.New(slog.DiscardHandler)
 	if os.Getenv("NAMED_LOGS") != "" {

@@ -10,7 +10,6 @@ import (
 	"flag"
 	"io"
 	"log"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -35,6 +34,7 @@ func main() {
 	founders := flag.String("founders", "a,b,c", "the names of the initial voters, in the same order on all nodes")
 	join := flag.String("join", "", "the peer addresses of other nodes, separated by commas")
 	rescue := flag.String("rescue", "", "after the loss of a majority, the rescue ID that the chosen survivor has logged")
+	trust := flag.Bool("trust-network", false, "accept nodes on an address that other machines can reach, without TLS")
 	flag.Parse()
 
 	if *rescue != "" {
@@ -54,7 +54,7 @@ func main() {
 		ClusterName: *cluster,
 		Founders:    strings.Split(*founders, ","),
 		Join:        strings.FieldsFunc(*join, func(r rune) bool { return r == ',' }),
-		Server:      server.Config{Dir: *dir, Listener: listener, Address: *peers + " " + *clients, Logger: slog.Default()},
+		Server:      server.Config{Dir: *dir, Listener: listener, Address: *peers + " " + *clients, TrustNetwork: *trust},
 		NewMachine: func(string) (*hashicorp.Machine, error) {
 			return &hashicorp.Machine{FSM: newStore()}, nil
 		},

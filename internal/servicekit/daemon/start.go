@@ -75,9 +75,9 @@ and --join.
 ones, such as 0.0.0.0, use --listen-peers and --listen-clients. To move replicas,
 restart them with the new addresses in --member and --join.
 
-A founder with an empty directory first contacts the other founders, and exits with
-code 3 if one of them knows that it had data before. It cannot detect that while they
-are unreachable, so set --forbid-founding once the cluster exists.
+A founder with an empty directory waits until all other founders have accepted it, and
+exits with code 3 if one of them knows that it had data before. So a new cluster needs
+all its founders once. List three: if all lose their disks, they found an empty cluster.
 
 Every flag can also be set in the environment ($ENV_LISTEN_PEERS for --listen-peers;
 separate members with spaces) or in a TOML file (--config). Flags override the
@@ -225,6 +225,7 @@ func (o *startOptions) config() (c server.Config, err error) {
 		return c, err
 	}
 	c.Cluster = clusterID(o.cluster)
+	c.TrustNetwork = o.openToEverybody
 	if err := o.checkRanges(); err != nil {
 		return c, err
 	}

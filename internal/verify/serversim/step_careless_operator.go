@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -212,6 +213,7 @@ func (c *careless) start(p *hardware.Process, paths server.Offline, machine *app
 	w := c.world
 	s, err := server.Start(server.Config{ID: 1, Cluster: 1, Dir: paths.Dir, SnapshotDir: paths.SnapshotDir,
 		Founding: []core.Member{{ID: 1, Address: c.address}}, Machine: machine, Limits: Limits(true),
+		TrustNetwork: true, Logger: slog.New(slog.DiscardHandler),
 		Listener: w.Host.Listen(c.address), Dial: func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }})
 	if err != nil {
 		return err

@@ -1,5 +1,6 @@
-// Package listener accepts connections from a program's listener, whose Close may not interrupt Accept. A listener on a port
-// that Raft shares with another protocol is often of that kind.
+// Package listener accepts connections from a program's listener, and decides which of them need a certificate.
+//
+// The listener's Close may not interrupt Accept. A listener on a port that Raft shares with another protocol is often of that kind.
 package listener
 
 import (

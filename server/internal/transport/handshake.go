@@ -77,7 +77,7 @@ func (t *Transport) take(c net.Conn) bool {
 		<-t.handshakes
 		if err != nil {
 			_ = c.Close()
-			if err != errProbed {
+			if err != errProbed && t.context.Err() == nil {
 				t.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", t.public(err))
 			}
 			return
@@ -95,6 +95,9 @@ func (t *Transport) admit(c net.Conn) (*Conn, error) {
 	}
 	theirs, err := ReadHello(c)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.config.Guard.CheckAccepted(c); err != nil {
 		return nil, err
 	}
 	ours := t.hello(Welcome, theirs.From)

@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/server/internal/listener"
 )
 
 // Handler is the owner of a Transport. Its methods are called concurrently.
@@ -78,6 +79,7 @@ const (
 // Config configures a Transport.
 type Config struct {
 	Listener net.Listener
+	Guard    listener.Guard
 	Dial     func(ctx context.Context, address string) (net.Conn, error)
 	// Uptime reads the clock that is compared with those of the peers. DriftPPM is the drift from which a peer counts for
 	// Drifting, or zero.

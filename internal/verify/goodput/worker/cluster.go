@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -88,6 +89,10 @@ func (c *cluster) start(id int, founders []core.Member) *server.Server {
 	}
 	config := server.Config{ID: core.ReplicaID(id), Cluster: 1, Dir: dir, Founding: founders, Logger: c.logger,
 		Machine: machine{h}, Listener: host.Listen(fmt.Sprintf("192.0.2.%d:7000", id))}
+	// This file is also compiled with releases that lack the field.
+	if field := reflect.ValueOf(&config).Elem().FieldByName("TrustNetwork"); field.IsValid() {
+		field.SetBool(true)
+	}
 	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		var peerAddress string
 		_, _ = fmt.Sscan(address, &peerAddress)

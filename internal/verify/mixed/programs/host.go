@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"reflect"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -29,7 +30,7 @@ func StartHost(dir, address string) (*Host, error) {
 		return nil, err
 	}
 
-	h, err := multiraft.Start(multiraft.Config{
+	config := multiraft.Config{
 		Cluster: 0x5ea5, Dir: dir, Address: address, Listener: listener,
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 		Configure: func(_ string, c *server.Config) error {
@@ -37,7 +38,12 @@ func StartHost(dir, address string) (*Host, error) {
 			c.SnapshotInterval = time.Second << rand.N(5)
 			return nil
 		},
-	})
+	}
+	// This file is also compiled with releases that lack the field.
+	if field := reflect.ValueOf(&config).Elem().FieldByName("TrustNetwork"); field.IsValid() {
+		field.SetBool(true)
+	}
+	h, err := multiraft.Start(config)
 	return &Host{h}, err
 }
 

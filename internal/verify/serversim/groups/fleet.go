@@ -320,7 +320,7 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 	defer p.BeginHost()()
 	h := f.newHost(p)
 	config := multiraft.Config{Cluster: p.Config.Cluster, Dir: p.Dir(), Address: p.Config.Address,
-		Listener: p.Listen(), Dial: p.DialTLS, Logger: p.Config.Logger,
+		Listener: p.Listen(), Dial: p.DialTLS, TrustNetwork: p.Config.TrustNetwork, Logger: p.Config.Logger,
 		LogMemoryBytes: serversim.LogMemoryBytes,
 		Configure:      func(name string, c *server.Config) error { return f.configure(h, name, c) }}
 	probe.UseFields(&config)

@@ -143,8 +143,9 @@ func (p *process) start(dir string) error {
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return dialer(p.host)(ctx, "tcp", address)
 		},
-		Logger: slog.New(slog.NewTextHandler(p, nil)),
-		Tick:   tick, ElectionTicks: uint32(election / tick), HeartbeatTicks: 3, LeaseDriftPPM: serversim.ClockDriftPPM,
+		TrustNetwork: true,
+		Logger:       slog.New(slog.NewTextHandler(p, nil)),
+		Tick:         tick, ElectionTicks: uint32(election / tick), HeartbeatTicks: 3, LeaseDriftPPM: serversim.ClockDriftPPM,
 		SnapshotBytes: r.plan.SnapshotBytes, Limits: serversim.Limits(r.plan.Tight), CompareInterval: 5 * election,
 	}
 	c.Limits.TrailingBytes = 0

@@ -35,6 +35,7 @@ import (
 type Config struct {
 	Cluster  core.ClusterID
 	Listener net.Listener
+	Guard    listener.Guard
 	Dial     func(ctx context.Context, address string) (net.Conn, error)
 	// Uptime reads the host's clock, and Load the number that its pings and echoes carry.
 	Uptime func() time.Duration
@@ -275,6 +276,10 @@ func (m *Mux) greet(c net.Conn, dialed bool) (*trunk, error) {
 		_, err = io.ReadFull(c, theirs[:])
 	}
 	if err == nil && !dialed {
+		if refusal := m.config.Guard.CheckAccepted(c); refusal != nil {
+			_ = c.Close()
+			return nil, refusal
+		}
 		_, err = c.Write(ours[:])
 	}
 	switch cluster := core.ClusterID(le.Uint64(theirs[12:])); {
