@@ -45,8 +45,8 @@ type Options struct {
 	TrustNetwork bool
 	// Secrets reports the state of the certificate and the tokens, for /metrics and the status. It may be nil.
 	Secrets func() SecretsStatus
-	// Logger receives membership changes, leadership transfers and, at debug level, every request. The default is slog.Default(). Like
-	// server.Config.Logger, it delays no request.
+	// Logger receives membership changes, leadership transfers and, at debug level, every request. The default is
+	// slog.Default(). Like server.Config.Logger, it delays no request.
 	Logger *slog.Logger
 	// Changes feeds watches. If it is nil, watches are refused.
 	Changes *Changes
