@@ -826,12 +826,14 @@ components:
           description: The result of comparing the replicas' states, as this replica sees it. Absent before the first comparison.
           properties:
             alarm: {type: boolean, description: "Some states differ, or this one is damaged."}
-            stopped: {type: boolean, description: This replica refuses reads until it is repaired.}
+            stopped: {type: boolean, description: This replica refuses requests until its state agrees with a majority.}
+            in_doubt: {type: boolean, description: This replica has stopped only because no majority tells whose state is right.}
             damaged: {type: boolean, description: This replica's state contradicts its own digest.}
             diverged: {type: array, items: {type: integer, format: int64}, description: The members that differ from a majority.}
             disputed: {type: array, items: {type: integer, format: int64}, description: The peers that differ from this replica where no state has a majority.}
             index: {type: integer, format: int64, description: The checkpoint that raised the alarm.}
             verified: {type: integer, format: int64, description: The latest checkpoint at which this replica agreed with a majority.}
+            not_compared: {type: boolean, description: "The comparison is off, or the state has no digest."}
         tick_ns: {type: integer, format: int64, description: The unit of log time.}
         unfit: {type: string, description: "Why the replica cannot do its work, such as a failing disk. It is absent if the replica can."}
         refusing_writes_ns: {type: integer, format: int64, description: How long this leader has been refusing writes because its log is full or its disk has stalled.}

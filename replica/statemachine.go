@@ -50,8 +50,16 @@ type StateMachine interface {
 	Restore(r io.Reader) error
 
 	// Digest returns a hash of the whole state. It must be equal on replicas whose states are equal, and should differ
-	// if they differ in any way. The simulator calls it after every command, and a server at each checkpoint if
-	// server.Config.CompareInterval is set.
+	// if they differ in any way. The simulator calls it after every command. Servers compare it about once a second, and a
+	// replica refuses requests if it differs and no majority agrees with it. So a wrong Digest stops a correct cluster:
+	//
+	//   - It must depend only on the state, and be the same in every process and after Restore. Use no seed that a process
+	//     draws, as hash/maphash does, no addresses, and no map iteration order.
+	//   - Builds that run in one cluster must compute it alike. To change it, support a new cluster version (see Versioned),
+	//     or keep server.Config.CompareInterval negative until every replica has the new build.
+	//   - It blocks Apply. For a large state, return a hash that Apply updates, such as the sum of the hashes of all records.
+	//
+	// A state machine without a digest returns zero. A server reports it as not compared.
 	Digest() uint64
 }
 

@@ -14,13 +14,14 @@ import (
 )
 
 // Backup writes a snapshot of the state to w, in the format that [Restore] reads, and returns the index of its last
-// entry. The backup includes every write that was acknowledged before the call. Any replica can make one.
+// entry. The backup includes every write that was acknowledged before the call. Any replica can make one, even
+// one in doubt, unless its state differs from the majority's; see [Divergence].
 //
 // If ctx is done before the first byte is written, Backup returns its error, even if the disk hangs. After that,
 // canceling ctx has no effect. If w is so slow that a newer snapshot replaces this one, and the disk lacks the space to keep
 // both beside the next, Backup fails.
 func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
-	if err := s.Barrier(ctx); err != nil {
+	if err := s.caller.catchUp(ctx); err != nil {
 		return 0, err
 	}
 	return s.backups.write(ctx, w)

@@ -62,6 +62,12 @@ func (k *caller) barrier(ctx context.Context) error {
 	return err
 }
 
+// catchUp is like barrier, but works at a replica in doubt too.
+func (k *caller) catchUp(ctx context.Context) error {
+	_, err := k.execute(ctx, request{kind: requestCatchUp})
+	return err
+}
+
 // await queues the call's request, and waits for its outcome.
 func (k *caller) await(ctx context.Context, c *call) (result Result, err error) {
 	if err := ctx.Err(); err != nil {

@@ -23,7 +23,7 @@ func BenchmarkCompare(b *testing.B) {
 	var cpu [2]time.Duration
 	for i := 0; b.Loop(); i++ {
 		for _, on := range [...]int{i % 2, 1 - i%2} {
-			c := comparingCluster(b, time.Duration(on)*DefaultCompareInterval)
+			c := comparingCluster(b, []time.Duration{-1, DefaultCompareInterval}[on])
 			leader := c.leader()
 			putAll(b, leader, keys, keys)
 			runtime.GC()

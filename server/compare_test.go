@@ -64,7 +64,7 @@ func (a *adder) Scrub(from []byte) ([]byte, error) {
 	return nil, nil
 }
 
-func comparing(c *Config) { c.Machine, c.CompareInterval = &adder{}, DefaultCompareInterval }
+func comparing(c *Config) { c.Machine = &adder{} }
 
 func adderOf(s *Server) *adder { return s.config.Machine.(*adder) }
 
@@ -209,38 +209,6 @@ func TestRequestsInFlightGetNoAnswerFromADivergedState(t *testing.T) {
 		if w, r := <-write, <-read; !errors.Is(w, ErrUnknown) || !errors.Is(r, ErrDiverged) {
 			t.Errorf("the write ends with %v, and the read with %v", w, r)
 		}
-	})
-}
-
-func TestWithoutAMajorityNobodyStops(t *testing.T) {
-	t.Parallel()
-	inLab(t, func(l *lab) {
-		leader := l.startLedBy1(comparing)
-		l.skewOnce(2, 3)
-		time.Sleep(twoCheckpoints)
-		for id, s := range l.servers {
-			if d := s.Divergence(); !d.Alarm || d.Stopped || len(d.Disputed) != 2 || s.Barrier(l.t.Context()) != nil {
-				t.Fatalf("replica %d reports %+v", id, d)
-			}
-		}
-		if err := leader.Repair(l.within(time.Minute)); !errors.Is(err, ErrRepair) {
-			t.Errorf("a repair of the leader ends with %v", err)
-		}
-		// Two repairs at once would leave no quorum.
-		outcomes := make(chan error)
-		for id := range core.ReplicaID(2) {
-			go func() { outcomes <- l.servers[id+2].Repair(l.within(time.Minute)) }()
-		}
-		if first, second := <-outcomes, <-outcomes; !errors.Is(first, ErrRepair) || second != nil {
-			t.Fatalf("the repairs end with %v and %v", first, second)
-		}
-		time.Sleep(twoCheckpoints)
-		left := leader.Divergence().Diverged
-		if len(left) != 1 {
-			t.Fatalf("the leader reports %+v", leader.Divergence())
-		}
-		l.must(l.servers[left[0]].Repair(l.within(time.Minute)))
-		l.wantSameValue()
 	})
 }
 
@@ -449,15 +417,18 @@ func TestOnlyLikeBuildsAreCompared(t *testing.T) {
 	})
 }
 
-func TestComparisonIsOptIn(t *testing.T) {
+func TestComparisonCanBeTurnedOff(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
-		l.startLedBy1(comparing, func(c *Config) { c.CompareInterval = 0 })
+		l.startLedBy1(comparing, func(c *Config) { c.CompareInterval = -1 })
 		l.skewOnce(2)
 		time.Sleep(twoCheckpoints)
 		l.wantDiverged()
 		if l.servers[2].Measures().Checkpoints.Read().Count != 0 {
 			t.Error("Digest was called")
+		}
+		if d := l.servers[2].Divergence(); !d.NotCompared || d.Verified != 0 {
+			t.Errorf("the replica reports %+v", d)
 		}
 		l.must(l.servers[2].Repair(l.within(time.Minute)))
 		l.wantSameValue()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"log/slog"
+	"math"
 	"math/bits"
 	"sync/atomic"
 	"time"
@@ -17,9 +18,18 @@ import (
 // idle cluster no period ends, and replicas use their last entry, which is then the same everywhere.
 //
 // Each replica sends its digests to every member. Package verdict decides what they mean.
+//
+// A replica takes no digest while it replays old entries. A state machine with its own files may skip the entries that it
+// has, without telling its host. If it has entry 90 and the replay is at 50, the digest of 90 would count as that of 50, and a
+// correct replica would be quarantined. A snapshot of such a state is ahead of its index too. So after each start and each
+// restore, the replica first waits for a barrier, which covers every entry that any state can have included by then.
 
 // costShare limits Digest, and likewise Scrub, to one part in costShare of the state machine's time.
 const costShare = 200
+
+// quarantineNotice is the index of a digest frame that follows each digest of a quarantined replica. A build that does not know
+// it takes it for a checkpoint that is not committed yet, and drops it with the next digest.
+const quarantineNotice = core.Index(math.MaxUint64)
 
 // comparison takes this replica's digests, exchanges them with the members, and carries out the verdicts.
 type comparison struct {
@@ -33,6 +43,7 @@ type comparison struct {
 	publisher  *publisher
 	senders    *senders
 	outputs    *outputs
+	pending    *pending
 	quarantine *quarantine
 
 	interval    time.Duration // zero: off; never changes
@@ -40,14 +51,32 @@ type comparison struct {
 	scrubs      bool // the state machine is a replica.Scrubber
 
 	advancedAt time.Duration // the time of the latest call of advance
+	appliedAt  time.Duration // and of noteApply
 	judge      verdict.Judge
 
-	sampled time.Duration    // when the last digest was requested
-	costs   [2]time.Duration // of the last two
-	unsent  []verdict.Sample
+	replay    replay
+	requested atomic.Bool      // a digest is in the state machine's queue, or its result in the inbox
+	digesting atomic.Bool      // the state machine is in a call of Digest
+	sampled   time.Duration    // when the last digest was requested
+	costs     [2]time.Duration // of the last two
+	unsent    []verdict.Sample
 	// restores counts the restores of the state machine. Results from before the latest one are ignored.
 	restores uint64
 	scrub    scrub
+}
+
+// replay is the progress of the barrier that must precede the first digest of a state.
+type replay struct {
+	over    bool
+	waiting bool          // for the barrier
+	next    time.Duration // the earliest time for another attempt
+}
+
+// digestReporter is a state machine that wraps another one, which may lack a digest, as those of the adapters and of package
+// service do.
+type digestReporter interface {
+	// HasDigest reports whether the latest result of Digest covers the wrapped state.
+	HasDigest() bool
 }
 
 // scrub is the progress of the passes of a replica.Scrubber over its state.
@@ -66,12 +95,15 @@ func checkpointTicks(config *Config) uint64 {
 	return uint64(max(config.CompareInterval/config.Tick, 1))
 }
 
-// init prepares the comparison. diverged is the data directory's mark.
-func (c *comparison) init(config *Config, diverged core.Index) {
+// init prepares the comparison. diverged and inDoubt are the data directory's marks.
+func (c *comparison) init(config *Config, diverged core.Index, inDoubt bool) {
 	c.periodTicks = checkpointTicks(config)
 	c.interval = time.Duration(c.periodTicks) * config.Tick
 	_, c.scrubs = config.Machine.(replica.Scrubber)
 	c.judge = verdict.NewJudge(config.ID, c.interval, diverged)
+	if inDoubt {
+		c.judge.ContinueDoubt()
+	}
 	c.publish()
 }
 
@@ -84,12 +116,23 @@ func (c *comparison) level() int {
 	return bits.Len64(uint64(c.cost() * costShare / c.interval))
 }
 
+// idlePeriod returns the time between two digests if no checkpoint comes.
+func (c *comparison) idlePeriod() time.Duration {
+	// A dispute has stopped the cluster. No client waits for the state machine, and all wait for the next comparison.
+	urgent := max(min(c.interval, DefaultCompareInterval), 2*c.cost())
+	if c.judge.InDoubt() && c.now-c.appliedAt >= urgent {
+		return urgent
+	}
+	return c.interval << c.level()
+}
+
 // publish updates the result of Server.Divergence.
 func (c *comparison) publish() { c.publisher.setDivergence((*Divergence)(c.judge.Summary())) }
 
 // noteRestore is called before a restore joins the state machine's queue.
 func (c *comparison) noteRestore(fromPeer bool) {
 	c.restores++
+	c.replay.over = false
 	c.scrub.cursor = nil
 	c.unsent = nil
 	c.judge.Restore(fromPeer)
@@ -101,14 +144,16 @@ func (c *comparison) noteApply(t *replica.Task) {
 	if c.interval == 0 {
 		return
 	}
+	c.appliedAt = c.now
 	first := &t.Entries[0]
 	if _, ok := c.replica.Core().Entry(first.Index); !ok { // it was read back after a start
 		return
 	}
 
 	before, now := c.replica.Core().PositionTime(first.Index-1)/c.periodTicks, first.Time/c.periodTicks
-	// A replica that replays its log passes checkpoints faster than in real time.
-	if bits.Len64(before^now) > c.level() && c.now-c.sampled >= c.cost()*costShare/2 {
+	// A replica that catches up passes checkpoints faster than in real time. One in doubt must not miss the next.
+	rested := c.now-c.sampled >= c.cost()*costShare/2 || c.judge.InDoubt()
+	if bits.Len64(before^now) > c.level() && rested {
 		c.requestDigest(first.Index - 1)
 	}
 }
@@ -134,20 +179,59 @@ func (c *comparison) onMachine(f func(replica.StateMachine) func(), ended func()
 
 // requestDigest takes a sample of the state, which will have applied index when the queued tasks have run.
 func (c *comparison) requestDigest(index core.Index) {
+	// The cost of a digest is known only afterwards, so a slow one would otherwise be queued again at every checkpoint.
+	if !c.replay.over || c.requested.Load() {
+		return
+	}
 	c.sampled = c.now
 	if index == 0 {
 		return
 	}
+
+	c.requested.Store(true)
 	c.onMachine(func(m replica.StateMachine) func() {
 		begin := time.Now()
+		c.digesting.Store(true)
 		sum := m.Digest()
+		c.digesting.Store(false)
 		took := time.Since(begin)
 		c.measures.Checkpoints.Add(took, 1)
+
+		reporter, reports := m.(digestReporter)
+		missing := reports && !reporter.HasDigest()
 		return func() {
 			c.costs = [2]time.Duration{c.costs[1], took}
-			c.unsent = append(c.unsent, c.judge.Add(c.id, index, sum, c.now))
+			c.noteDigest(index, sum, missing)
 		}
-	}, func() {})
+	}, func() { c.requested.Store(false) })
+}
+
+// noteDigest takes this replica's digest. missing says that the state machine has reported that it has none.
+func (c *comparison) noteDigest(index core.Index, sum uint64, missing bool) {
+	// Agreement on zero verifies nothing. But zero is also the digest of many empty states, so a replica that has dropped every
+	// command must still be found to differ, unless the state machine says that its zero means nothing.
+	c.judge.SetBlank(missing || sum == 0)
+	if missing && sum == 0 {
+		return
+	}
+	c.unsent = append(c.unsent, c.judge.Add(c.id, index, sum, c.now))
+}
+
+// maybeEndReplay starts the barrier that must precede the first digest, if that is due. It bypasses the quarantine, which
+// only a digest can end.
+func (c *comparison) maybeEndReplay() {
+	p := &c.replay
+	if p.over || p.waiting || c.now < p.next || c.seen.Leader == 0 {
+		return
+	}
+	p.waiting = true
+	p.next = c.now + c.heartbeatInterval()
+
+	restores := c.restores
+	c.replica.Barrier(c.pending.wait(&request{kind: requestCatchUp, since: c.now, done: func(_ Result, err error) {
+		p.waiting = false
+		p.over = err == nil && c.restores == restores
+	}}))
 }
 
 // maybeScrub has the state machine verify the next part of its state, if that is due.
@@ -199,7 +283,11 @@ func (c *comparison) comparable(conn *transport.Conn) bool {
 
 // handleDigest takes a peer's digest. Any goroutine may call it.
 func (c *comparison) handleDigest(conn *transport.Conn, index core.Index, sum uint64) {
-	if c.interval > 0 && c.comparable(conn) && c.publisher.membership().has(conn.Peer()) {
+	switch {
+	case c.interval == 0 || !c.comparable(conn) || !c.publisher.membership().has(conn.Peer()):
+	case index == quarantineNotice:
+		c.inbox.onLoop(func() { c.judge.NoteQuarantined(conn.Peer()) })
+	default:
 		c.inbox.onLoop(func() { c.judge.Add(conn.Peer(), index, sum, c.advancedAt) })
 	}
 }
@@ -208,8 +296,9 @@ func (c *comparison) handleDigest(conn *transport.Conn, index core.Index, sum ui
 func (c *comparison) advance() {
 	c.advancedAt = c.now
 	if c.interval > 0 {
+		c.maybeEndReplay()
 		// The extra quarter lets the next checkpoint come first, unless the cluster is idle.
-		if period := c.interval << c.level(); c.now-c.sampled >= period+period/4 {
+		if period := c.idlePeriod(); c.now-c.sampled >= period+period/4 {
 			c.requestDigest(c.replica.Core().Status().Applying)
 		}
 		c.maybeScrub()
@@ -223,8 +312,12 @@ func (c *comparison) advance() {
 func (c *comparison) sendDigests() {
 	for _, n := range c.unsent {
 		c.publisher.membership().latest.Each(func(id core.ReplicaID) {
-			if c.comparable(c.senders.connTo(id)) { // a build without revisions would not ignore the digest
-				c.senders.sendControl(id, transport.FrameDigest, uint64(n.Index), n.Digest)
+			if !c.comparable(c.senders.connTo(id)) { // a build without revisions would not ignore the digest
+				return
+			}
+			c.senders.sendControl(id, transport.FrameDigest, uint64(n.Index), n.Digest)
+			if c.quarantine.active() {
+				c.senders.sendControl(id, transport.FrameDigest, uint64(quarantineNotice), 0)
 			}
 		})
 	}
@@ -240,6 +333,7 @@ func (c *comparison) judgeMembers() {
 		c.quarantine.set(c.judge.StoppedAt())
 	}
 	c.publish()
+	c.followDoubt()
 	for _, s := range out.News {
 		c.announce(s)
 	}
@@ -251,11 +345,13 @@ func (c *comparison) judgeMembers() {
 }
 
 // checkRepair reports whether the state that a repair has restored at an index has been compared, and whether it differs
-// again. leader is the connection to the leader, or nil. If there is nothing to compare with, the quarantine ends.
+// again. leader is the connection to the leader, or nil. If there is nothing to compare with, the replica serves again.
 func (c *comparison) checkRepair(restored core.Index, leader *transport.Conn) (done, differs bool) {
 	if c.interval == 0 || (leader != nil && !c.comparable(leader)) {
+		c.judge.Resume()
+		c.publish()
+		c.followDoubt()
 		if c.quarantine.active() {
-			c.judge.Resume()
 			c.announceResumed(restored)
 		}
 		return true, false
@@ -279,10 +375,10 @@ func (c *comparison) announce(s verdict.Change) {
 		logger.Info("a peer's state agrees again", "peer", s.ID, "index", s.Index)
 	case s.Verdict == verdict.Disputed:
 		kind = EventDisputed
-		logger.Error("the states of this replica and a peer have diverged, and no majority tells which is right; "+
-			"both keep serving", "peer", s.ID, "index", s.Index)
+		logger.Error("the states of this replica and a peer have diverged, and no majority tells which is right",
+			"peer", s.ID, "index", s.Index)
 	case self:
-		logger.Error(stoppedMessage, "index", s.Index)
+		logger.Error(stoppedMessage, "index", s.Index, "advice", digestAdvice)
 	default:
 		logger.Error("a peer's state has diverged from the majority's; repair that replica",
 			"peer", s.ID, "index", s.Index)
@@ -291,6 +387,24 @@ func (c *comparison) announce(s verdict.Change) {
 		c.measures.Divergences.Add(1)
 	}
 	c.observers.emit(Event{Kind: kind, Replica: s.ID, Term: c.seen.Term, Index: s.Index})
+}
+
+// followDoubt carries out and reports the beginning or the end of a doubt.
+func (c *comparison) followDoubt() {
+	inDoubt := c.judge.InDoubt()
+	if inDoubt == c.quarantine.inDoubt.Load() {
+		return
+	}
+	c.quarantine.setDoubt(inDoubt)
+	switch {
+	case c.quarantine.active(): // that has its own reports, and lasts
+	case inDoubt:
+		c.logger.Error(doubtMessage)
+	default:
+		index := c.judge.Summary().Verified
+		c.logger.Info("this replica's state is no longer in doubt, and it resumes serving", "index", index)
+		c.observers.emit(Event{Kind: EventAgreed, Replica: c.id, Term: c.seen.Term, Index: index})
+	}
 }
 
 // announceResumed records and reports the end of the quarantine.

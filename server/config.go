@@ -107,9 +107,9 @@ type Config struct {
 	// usual log then suffices for a snapshot when writes pause for a second. Use it for a state that is held in memory.
 	// Zero keeps the limit fixed.
 	LogMemoryPercent uint32
-	// CompareInterval, if not zero, makes the replicas compare the digests of their states about that often; see
-	// [Divergence]. It must be the same on all replicas, and [DefaultCompareInterval] suits most. Enable it only if the
-	// state machine's Digest depends on nothing but the replicated state.
+	// CompareInterval is about how often the replicas compare the digests of their states; see [Divergence], and the rules
+	// for Digest in [replica.StateMachine]. It should be the same on all replicas. The default is [DefaultCompareInterval].
+	// A negative value turns the comparison off.
 	CompareInterval time.Duration
 	// RetainSnapshots is the number of recent snapshots that are also kept as backup files, in the subdirectory backups
 	// of SnapshotDir or Dir; see Restore. The default is none. If it is set, a persistent state machine is saved with data
@@ -144,7 +144,6 @@ func (c *Config) Check() error {
 	add(c.Machine == nil, "no Machine")
 	add(c.Listener == nil && c.env.Seat == nil, "no Listener")
 	add(c.Tick < 0, "Tick is negative")
-	add(c.CompareInterval < 0, "CompareInterval is negative")
 	add(c.SegmentBytes != 0 && (c.SegmentBytes < 64<<10 || c.SegmentBytes > 4<<30), "SegmentBytes is not between 64 KiB and 4 GiB")
 	add(c.SegmentBytes != 0 && c.Storage != nil, "SegmentBytes has no effect with Storage")
 	add(c.SnapshotDir != "" && c.Storage != nil, "SnapshotDir has no effect with Storage")
@@ -174,6 +173,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.HeartbeatTicks == 0 {
 		c.HeartbeatTicks = 5
+	}
+	if c.CompareInterval == 0 {
+		c.CompareInterval = DefaultCompareInterval
 	}
 	if c.Limits == (core.Limits{}) {
 		c.Limits = core.DefaultLimits()

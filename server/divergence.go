@@ -8,25 +8,53 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// DefaultCompareInterval is a Config.CompareInterval that suits most state machines.
+// DefaultCompareInterval is the default of Config.CompareInterval.
 const DefaultCompareInterval = time.Second
 
-// ErrDiverged means that this replica refuses a request because its state differs from the majority's; see
-// [Divergence]. The request had no effect. The error also matches [ErrNotLeader], and wraps a *[RefusedError] that names
-// the leader.
+// ErrDiverged means that a request was refused because the states of replicas differ; see [Divergence]. The request had no
+// effect. Unless it is [ErrDisputed], this replica differs from the majority: the error then also matches [ErrNotLeader], and
+// wraps a *[RefusedError] that names the leader.
 var ErrDiverged = errors.New("server: this replica's state has diverged")
+
+// ErrDisputed means that this replica, or the leader to which it has forwarded the request, differs from another voter, and
+// that no majority tells which is right. The request had no effect. The error also matches [ErrDiverged], and wraps a
+// *[RefusedError]. Its text says how to end the dispute.
+var ErrDisputed error = disputedError{}
+
+type disputedError struct{}
+
+func (disputedError) Error() string {
+	return "server: refused: " + disputeCause + ". " + disputeAdvice + ". " + digestAdvice
+}
+
+func (disputedError) Unwrap() []error {
+	return []error{ErrDiverged, &RefusedError{Reason: refusedDisputed, cause: disputeCause}}
+}
+
+const (
+	disputeCause  = "the replicas' states have diverged, and no majority tells which is right"
+	disputeAdvice = "Start any voter that is down. Otherwise save each state with Backup, Transfer leadership to the replica " +
+		"that you trust, and Repair the others"
+	digestAdvice = "If the states are equal, Digest is wrong: it must use no per-process seed or map order, and may change only " +
+		"with a new cluster version. Restart the replicas with Config.CompareInterval = -1 until all have the same, correct Digest"
+)
 
 // Divergence is the result of comparing the replicas' states, as one replica sees it; see Config.CompareInterval.
 //
 // A replica whose digest differs from that of a majority of the voters stops: it refuses reads, barriers, backups and
 // proposals with [ErrDiverged], gives up leadership, and sends no snapshots. It still votes, stores entries and forwards
-// commands. It resumes when its state agrees again, usually through [Server.Repair]. If digests differ and none has a
-// majority, every replica that sees a difference raises the alarm, and none stops.
+// commands. It resumes when its state agrees again, usually through [Server.Repair].
+//
+// A replica that differs from a voter while no digest has a majority is in doubt. It refuses reads, barriers and proposals with
+// [ErrDisputed] until it agrees with a majority, or restarts with the comparison off. It still leads, changes members, sends
+// snapshots and makes backups, so that an operator can choose a state.
 type Divergence struct {
 	// Alarm is set while some states differ or this one is damaged.
 	Alarm bool `json:"alarm"`
 	// Stopped is set while this replica refuses requests. A restart does not clear it.
 	Stopped bool `json:"stopped"`
+	// InDoubt is set if this replica has stopped only because no majority tells whose state is right.
+	InDoubt bool `json:"in_doubt,omitempty"`
 	// Damaged is set if this replica's state contradicts its own digest; see [replica.Scrubber].
 	Damaged bool `json:"damaged,omitempty"`
 	// Diverged lists the members that differ from a majority, which may include this replica.
@@ -37,6 +65,9 @@ type Divergence struct {
 	Index core.Index `json:"index,omitempty"`
 	// Verified is the latest checkpoint at which this replica agreed with a majority.
 	Verified core.Index `json:"verified,omitempty"`
+	// NotCompared is set if the comparison is off, or if the state machine has no digest, which it shows by returning zero.
+	// Verified does not advance then.
+	NotCompared bool `json:"not_compared,omitempty"`
 }
 
 // Divergence returns the latest result of the comparison of states, without blocking. The caller must not modify its

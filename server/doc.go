@@ -27,8 +27,8 @@
 // [Server.Events] and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch
 // [Server.Done] to learn when it has failed.
 //
-// With [Config].CompareInterval, replicas compare their states while they run; see [Divergence] and [Server.Repair]. To
-// change a state machine's behaviour in a running cluster, implement [replica.Versioned].
+// Replicas compare their states while they run; see [Divergence] and [Server.Repair]. To change a state machine's
+// behaviour in a running cluster, implement [replica.Versioned].
 //
 // # Concurrency
 //

@@ -271,6 +271,9 @@ func (f *forwarder) outcomeOf(a *transport.Answer, lead *leadership) (Result, er
 		if a.Reason == refusedAddress {
 			return Result{Reply: a.Reply}, ErrAddress
 		}
+		if a.Reason == refusedDisputed {
+			return Result{}, ErrDisputed
+		}
 		refused := f.published.refusal(a.Reason, a.Leader)
 		if a.Reason == core.RefusedUnappliedFull {
 			refused.cause = overloadLeader
@@ -286,6 +289,9 @@ var errCongested error = refuse(overloadLink)
 
 // refusedAddress stands for ErrAddress in the answer to a forwarded change. The core does not use this value.
 const refusedAddress core.RefusalReason = 0x80
+
+// refusedDisputed likewise stands for ErrDisputed. An older follower reports it as a refusal for an unknown reason.
+const refusedDisputed core.RefusalReason = 0x81
 
 const (
 	// resolveElections is how many election timeouts a request waits for a former leader's answer, or for the next

@@ -261,7 +261,7 @@ func (l *loop) request(r *request) {
 		}
 	case requestState:
 		l.outputs.queueRead(r)
-	case requestBarrier:
+	case requestBarrier, requestCatchUp:
 		l.reads.barrier(r)
 	case requestChange:
 		l.changes.change(r)

@@ -266,7 +266,7 @@ func TestQuarantineHoldsWithoutComparison(t *testing.T) {
 		time.Sleep(twoCheckpoints)
 		_, err := l.servers[2].Snapshot(l.t.Context())
 		l.must(err)
-		unchecked := func(c *Config) { c.CompareInterval = 0 }
+		unchecked := func(c *Config) { c.CompareInterval = -1 }
 		l.stop(2)
 		s := l.start(2, comparing, unchecked)
 		time.Sleep(2 * twoCheckpoints)

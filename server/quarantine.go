@@ -15,9 +15,12 @@ import (
 // A replica whose state has diverged keeps that state from clients and peers. Its log is intact, so it still votes and
 // acknowledges entries. It campaigns only as a last resort, because its log may be the only one that can win, and then
 // transfers leadership at once; see health.check.
+//
+// A replica in doubt differs from a voter, and no majority tells which is right. It keeps its state only from clients. All
+// replicas may be in doubt at once, and an operator then needs a leader, backups and snapshots to choose a state.
 
-// quarantine knows whether this replica's state has diverged, says what the replica refuses then, and keeps the mark in
-// the data directory. The comparison begins and ends it.
+// quarantine knows whether this replica's state has diverged or is in doubt, says what the replica refuses then, and keeps the
+// marks in the data directory. The comparison begins and ends both.
 type quarantine struct {
 	*raftState
 	logger *slog.Logger
@@ -26,33 +29,46 @@ type quarantine struct {
 	lifetime *lifetime
 
 	stoppedAt atomic.Uint64 // the checkpoint at which it began, or zero; the writers of the mark read it too
-	marking   chan struct{} // the lock of the mark
+	inDoubt   atomic.Bool   // likewise
+	marking   chan struct{} // the lock of the marks
 }
 
 const stoppedMessage = "this replica's state has diverged from the majority's; it serves no reads and does not lead " +
 	"until it is repaired"
 
-// init continues the quarantine that the data directory records, unless diverged is zero.
-func (q *quarantine) init(diverged core.Index) {
+const doubtMessage = "this replica refuses requests, because " + disputeCause + ". " + disputeAdvice + ". " + digestAdvice
+
+// init continues the quarantine that the data directory records, unless diverged is zero, and likewise the doubt.
+func (q *quarantine) init(diverged core.Index, inDoubt bool) {
 	q.stoppedAt.Store(uint64(diverged))
+	q.inDoubt.Store(inDoubt)
 	q.marking = make(chan struct{}, 1)
 }
 
 func (q *quarantine) active() bool { return q.stoppedAt.Load() != 0 }
 
-// serves refuses a request that needs the state, if that has diverged.
+// refuses reports whether the state is kept from clients.
+func (q *quarantine) refuses() bool { return q.active() || q.inDoubt.Load() }
+
+// serves refuses a request that needs the state, if that has diverged or is in doubt.
 func (q *quarantine) serves(r *request) bool {
-	if !q.active() || (r.kind != requestPropose && r.kind != requestRead && r.kind != requestBarrier) {
-		return true
+	var refused bool
+	switch r.kind {
+	case requestPropose, requestRead, requestBarrier:
+		refused = q.refuses()
+	case requestCatchUp:
+		refused = q.active()
 	}
-	r.done(Result{}, q.refusal())
-	return false
+	if refused {
+		r.done(Result{}, q.refusal())
+	}
+	return !refused
 }
 
 // withholdsAnswer fails a request that was accepted before the divergence was known, and reports whether it has.
 func (q *quarantine) withholdsAnswer(r *request, a *replica.Answer) bool {
 	switch {
-	case !q.active() || a.Kind != replica.AnswerApplied:
+	case !q.refuses() || a.Kind != replica.AnswerApplied || r.kind == requestCatchUp:
 		return false
 	case a.Read:
 		r.done(Result{}, q.refusal())
@@ -66,11 +82,15 @@ func (q *quarantine) withholdsAnswer(r *request, a *replica.Answer) bool {
 
 // refusal returns the error for a request that needs the state.
 func (q *quarantine) refusal() error {
+	if !q.active() {
+		return ErrDisputed
+	}
+
 	refused := &RefusedError{Reason: core.RefusedNoLeader}
 	if leader := q.replica.Leader(); leader != 0 && leader != q.id {
 		refused = &RefusedError{Reason: core.RefusedNotLeader, Leader: leader, Address: q.address(leader)}
 	}
-	return fmt.Errorf("%w: %w", ErrDiverged, refused)
+	return fmt.Errorf("%w: %w. Repair this replica. %s", ErrDiverged, refused, digestAdvice)
 }
 
 // withholds reports whether m must be dropped, because it would spread a diverged state or start a needless campaign.
@@ -86,15 +106,26 @@ func (q *quarantine) withholds(m *core.Message, leaderless time.Duration) bool {
 // markRetry is the interval between attempts to update the mark, which a full disk may prevent for a while.
 const markRetry = time.Second
 
-// set begins the quarantine at a checkpoint, or ends it if that is zero. It updates the data directory's mark in the
-// background. Each writer stores the latest value, so their order does not matter.
+// set begins the quarantine at a checkpoint, or ends it if that is zero.
 func (q *quarantine) set(stoppedAt core.Index) {
 	q.stoppedAt.Store(uint64(stoppedAt))
+	q.mark(func() error { return q.dir.MarkDiverged(core.Index(q.stoppedAt.Load())) })
+}
+
+// setDoubt begins or ends the doubt.
+func (q *quarantine) setDoubt(inDoubt bool) {
+	q.inDoubt.Store(inDoubt)
+	q.mark(func() error { return q.dir.MarkDisputed(q.inDoubt.Load()) })
+}
+
+// mark updates a mark of the data directory in the background. write must store the latest value, so that the order of the
+// writers does not matter.
+func (q *quarantine) mark(write func() error) {
 	q.lifetime.running.Go(func() {
 		q.marking <- struct{}{}
 		defer func() { <-q.marking }()
 		for first := true; ; first = false {
-			err := q.dir.MarkDiverged(core.Index(q.stoppedAt.Load()))
+			err := write()
 			if err != nil && first {
 				q.logger.Warn("cannot record the result of the comparison of states yet", "error", err)
 			}

@@ -88,7 +88,7 @@ func (r *request) timeFloor(latest *leaderClock) uint64 {
 // maybeRefresh starts a background barrier if one is due.
 func (s *reads) maybeRefresh() {
 	f := &s.freshness
-	if f.probing || s.seen.Leader == 0 || s.quarantine.active() {
+	if f.probing || s.seen.Leader == 0 || s.quarantine.refuses() {
 		return
 	}
 	heartbeat := s.heartbeatInterval()

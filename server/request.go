@@ -19,6 +19,8 @@ const (
 	// The following kinds are read-only.
 	requestRead
 	requestBarrier
+	// requestCatchUp is a barrier after which no client reads the state, so a replica in doubt does not refuse it.
+	requestCatchUp
 	requestSnapshot
 	requestInspect
 	requestState

@@ -108,10 +108,16 @@ func (s *snapshotter) readSnapshot(ctx context.Context, at *core.Snapshot) error
 	return ctx.Err()
 }
 
+// quarantined reports whether the state is known to be wrong. One that is only in doubt must remain available as a snapshot.
+func (s *snapshotter) quarantined() bool {
+	d := s.published.divergence()
+	return d.Stopped && !d.InDoubt
+}
+
 // chunkFailed reports a snapshot that cannot be read. If the inbox is full, the next attempt reports it again.
 func (s *snapshotter) chunkFailed(snapshot *core.Snapshot, err error) {
 	report := func(r *replica.Replica) {
-		if s.published.divergence().Stopped {
+		if s.quarantined() {
 			return // the state is no better than the snapshot
 		}
 		before, _ := r.UnreadableSnapshots()
@@ -125,7 +131,7 @@ func (s *snapshotter) chunkFailed(snapshot *core.Snapshot, err error) {
 
 // replaceSnapshot returns a later snapshot than at, whose reading has failed with readErr.
 func (s *snapshotter) replaceSnapshot(ctx context.Context, at core.Snapshot, data bool, readErr error) (core.Snapshot, error) {
-	if s.published.divergence().Stopped {
+	if s.quarantined() {
 		return core.Snapshot{}, fmt.Errorf("server: the latest snapshot cannot be read, and the state has diverged: %w", readErr)
 	}
 

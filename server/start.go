@@ -220,11 +220,11 @@ func connectLoop(s *Server, l *loop, data *opened) {
 
 	// The comparison of states.
 	l.quarantine = quarantine{raftState: raft, logger: s.logger, dir: s.dir, lifetime: &s.lifetime}
-	l.quarantine.init(data.diverged)
+	l.quarantine.init(data.diverged, data.inDoubt)
 	l.comparison = comparison{raftState: raft, logger: s.logger, measures: &s.measures, observers: &s.observers,
 		versions: &s.versions, inbox: &s.inbox, publisher: publisher, senders: &l.senders, outputs: &l.outputs,
-		quarantine: &l.quarantine}
-	l.comparison.init(c, data.diverged)
+		pending: &l.pending, quarantine: &l.quarantine}
+	l.comparison.init(c, data.diverged, data.inDoubt)
 	l.repairer = repairer{raftState: raft, lastAttempt: s.process, lifetime: &s.lifetime, published: &s.published,
 		inbox: &s.inbox, senders: &l.senders, outputs: &l.outputs, quarantine: &l.quarantine, comparison: &l.comparison}
 	s.comparison = &l.comparison
@@ -259,7 +259,7 @@ func connectLoop(s *Server, l *loop, data *opened) {
 	l.health = health{raftState: raft, logger: s.logger, shortages: &s.shortages, files: data.files, disk: &s.disk,
 		machine: &s.machine, publisher: publisher, pending: &l.pending, outputs: &l.outputs, ticker: &l.ticker,
 		timings: &l.timings, quarantine: &l.quarantine, space: &l.space, succession: &l.succession,
-		machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
+		comparison: &l.comparison, machineAwaitsSpace: s.config.env.MachineAwaitsSpace}
 	l.maintenance = maintenance{raftState: raft, space: &l.space, health: &l.health}
 	l.reporter = reporter{raftState: raft, persistent: data.options.Persistent, logger: s.logger, peers: s.peers,
 		observers: &s.observers, versions: &s.versions, addresses: &s.addresses, disk: &s.disk, backups: s.backups,

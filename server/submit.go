@@ -25,7 +25,7 @@ var (
 //
 // If the error is [ErrUnknown], the command may still be applied. After any other error it never will be. In
 // particular, Submit returns [ErrNotLeader] if ctx is done while it waits for a leader, and [ErrBusy] under overload, as
-// [Server.Propose] does.
+// [Server.Propose] does. It returns [ErrDisputed] at once if the leader's state is in doubt.
 func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
 	return s.forwarder.submit(ctx, request{kind: requestPropose, data: command})
 }

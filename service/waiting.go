@@ -76,10 +76,7 @@ func (r *Replica) checkServing() error {
 		return server.ErrClosed
 	default:
 	}
-	if r.node.Server.Divergence().Stopped {
-		return server.ErrDiverged
-	}
-	return nil
+	return r.node.CheckState()
 }
 
 // answer is the outcome of an operation: a result or a rejection.

@@ -116,7 +116,7 @@ func (p *program) isDisputed(cmd *cobra.Command) bool {
 	defer cancel()
 	var r node.Status
 	answer, err := p.client.Call(ctx, http.MethodGet, "/v1/status", nil)
-	return err == nil && json.Unmarshal(answer, &r) == nil && len(r.Divergence.Disputed) > 0
+	return err == nil && json.Unmarshal(answer, &r) == nil && disputed(&r)
 }
 
 func (p *program) checkBackup() *cobra.Command {

@@ -22,8 +22,10 @@ func (p *program) repair() *cobra.Command {
 returns once that state agrees with the majority's, however long that takes; Ctrl-C
 abandons it. The replica stays a member. The other voters must form a quorum meanwhile.
 
-If no state has a majority, transfer leadership to the replica that you trust, and
-repair the others one by one.`,
+If no state has a majority, the replicas refuse requests. Start any voter that is down.
+Otherwise save each state with 'kvctl --at ADDRESS backup FILE', transfer leadership to
+the replica that you trust, and repair the others one by one. Of two voters, remove
+the other one instead.`,
 		Example: `  kvctl status
   kvctl repair 2`,
 		Args: cobra.ExactArgs(1),

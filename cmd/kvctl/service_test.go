@@ -125,4 +125,23 @@ func TestAdministerAService(t *testing.T) {
 	if err != nil || r.Body.Close() != nil || r.Header.Get("Seaworthy-Warning") == "" {
 		t.Errorf("a disputed backup has no warning: %+v, %v", r, err)
 	}
+
+	await(exitFailed, "(in doubt)", "status")
+	for _, address := range at[:3] {
+		r, err := http.Post("http://"+address+"/v1/call/add", "application/json", strings.NewReader("100"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(r.Body)
+		if err != nil || r.Body.Close() != nil || !strings.Contains(string(body), "no majority tells which is right") {
+			t.Errorf("a command during the dispute gets %s (%v)", body, err)
+		}
+	}
+	await(0, "replica 3 leads", "transfer", "3")
+	await(0, "replica 1 is repaired", "repair", "1")
+	await(0, "replica 2 is repaired", "repair", "2")
+	await(0, "", "status")
+	if got, err := add.Call(ctx, dial(at[:3]...), 1); got != 44 || err != nil {
+		t.Errorf("after the dispute, the sum is %d (%v), want that of replica 3 plus one", got, err)
+	}
 }

@@ -116,6 +116,8 @@ func (p *program) printStatus(all []*node.Status) error {
 		role := harmless(r.Role)
 		if diverged(r) {
 			role += " (diverged)"
+		} else if r.Divergence.InDoubt {
+			role += " (in doubt)"
 		}
 		revision := "-"
 		if r.ServiceRevision > 0 {
@@ -127,7 +129,10 @@ func (p *program) printStatus(all []*node.Status) error {
 	return w.Flush()
 }
 
-func diverged(r *node.Status) bool { return r.Divergence.Stopped || r.Divergence.Damaged }
+func diverged(r *node.Status) bool { return r.Quarantined() || r.Divergence.Damaged }
+
+// disputed reports whether a replica says that states differ and none has a majority.
+func disputed(r *node.Status) bool { return r.Divergence.InDoubt || len(r.Divergence.Disputed) > 0 }
 
 // printProblems prints the problems that the status page shows.
 func printProblems(w io.Writer, report *statuspage.Report) {
@@ -150,7 +155,7 @@ func checkStates(all []*node.Status) error {
 	for _, r := range all {
 		if diverged(r) {
 			errs = append(errs, fmt.Errorf("the state of replica %d has diverged; run 'kvctl repair %[1]d'", r.Replica))
-		} else if len(r.Divergence.Disputed) > 0 {
+		} else if disputed(r) {
 			disputing = append(disputing, fmt.Sprint(r.Replica))
 		}
 	}

@@ -89,6 +89,7 @@ func (l *launcher) configure(g *group, founds bool) (*server.Config, error) {
 	c := &server.Config{Tick: 50 * time.Millisecond, ElectionTicks: 30, HeartbeatTicks: 5, Limits: core.DefaultLimits(),
 		Logger: l.config.Logger.With("group", g.name)}
 	c.Limits.TrailingBytes = trailingBytes
+	c.CompareInterval = time.Minute // a group bounds only its own share of the time, and a host may have a thousand
 	fix := func() {
 		c.ID = g.ID
 		c.Cluster = g.Cluster

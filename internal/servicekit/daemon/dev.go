@@ -131,7 +131,7 @@ func (d *devCluster) start(id core.ReplicaID) error {
 		return fmt.Errorf("there is no replica %d", id)
 	}
 	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
-		Founding: d.founding, CompareInterval: server.DefaultCompareInterval}
+		Founding: d.founding}
 	setup := &Setup{Peers: d.at(devReplicas + int(id)), Clients: d.at(int(id)), Redis: d.at(2*devReplicas + int(id)),
 		Secrets: new(secrets.Store), Profile: true, ClientsMax: connlimit.Max() / devReplicas, Logger: quiet(d.log)}
 	p, err := launch(c, setup, d.app, devReplicas)

@@ -229,6 +229,9 @@ func (o *startOptions) config() (c server.Config, err error) {
 	if err := o.checkRanges(); err != nil {
 		return c, err
 	}
+	if c.CompareInterval == 0 { // the flag turns the comparison off with zero, and the field with a negative value
+		c.CompareInterval = -1
+	}
 	c.Founding, err = o.readMembers()
 	if err != nil {
 		return c, err

@@ -96,10 +96,15 @@ func (c *Client) stream(ctx context.Context, ready, method, path string) (io.Rea
 
 	var failed []error
 	for ; len(candidates) > 0; candidates = candidates[1:] {
+		secondTry := candidates[0].ready != ready
 		at, ready := candidates[0].at, candidates[0].ready
-		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), at, get(ready)); err != nil {
+		_, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), at, get(ready))
+		unready, answered := errors.AsType[*Error](err)
+		// A replica whose state is in doubt is not ready, but makes backups. It refuses by itself what it must not serve.
+		lastResort := secondTry && answered && unready.Code == "diverged"
+		if err != nil && !lastResort {
 			c.avoid(at)
-			if _, answered := errors.AsType[*Error](err); answered && ready != readyEvenIfUnfit {
+			if answered && ready != readyEvenIfUnfit {
 				candidates = append(candidates, candidate{at, readyEvenIfUnfit})
 			} else {
 				failed = append(failed, err)

@@ -114,6 +114,10 @@ func ErrorOf(err error) *Error {
 		e.Applied = Unknown
 	case errors.Is(err, server.ErrRemoved):
 		e = NewError("removed", "this replica was removed from the cluster; ask another one")
+	case errors.Is(err, server.ErrDisputed):
+		e = NewError("diverged", "the replicas' states differ, and no majority tells which is right; start any voter that is "+
+			"down, or see kvctl repair --help. If the states are equal, Digest is wrong: it must use no per-process seed or map "+
+			"order, and may change only with a new version. Restart with --compare-interval=0 until it is corrected")
 	case errors.Is(err, server.ErrDiverged):
 		e = NewError("diverged", "this replica's state differs from the others'; ask another one, and run kvctl repair")
 		if errors.As(err, &refused) {

@@ -69,7 +69,7 @@ type Status struct {
 	// AdminToken is set if the replica requires an admin token for administration.
 	AdminToken bool `json:"admin_token,omitempty"`
 
-	// Divergence is the result of comparing the replicas' states. It is zero before the first comparison.
+	// Divergence is the result of comparing the replicas' states. It is zero until there is one.
 	Divergence server.Divergence `json:"divergence,omitzero"`
 
 	// Unfit says why the replica cannot do its work; see server.Server.Unfit.
@@ -222,3 +222,6 @@ func (s *Node) peerStatus(ctx context.Context, m Member, detail StatusDetail, in
 	}
 	return nil
 }
+
+// Quarantined reports whether the replica's state is known to differ from the majority's.
+func (s *Status) Quarantined() bool { return s.Divergence.Stopped && !s.Divergence.InDoubt }

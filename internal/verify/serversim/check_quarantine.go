@@ -23,7 +23,7 @@ func (n *Node) monitorQuarantine(ctx context.Context, corrupter Corrupter) {
 // checkQuarantine reports a violation if the node serves from a state that it has found to be wrong.
 func (n *Node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
 	p := n.serving()
-	if p == nil || !p.Wrong.Load() || (!p.startedMarked && !p.Server.Divergence().Stopped) {
+	if p == nil || !p.Wrong.Load() || (!p.startedMarked && !p.IsOutvoted()) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
@@ -37,9 +37,10 @@ func (n *Node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
 	}
 }
 
-// CheckQuarantined reports a violation if a replica serves from a state that it has found to be wrong.
+// CheckQuarantined reports a violation if a replica serves from a state that it has found to be wrong, or doubts.
 func (r *Replica) CheckQuarantined() {
-	if !r.Server.Divergence().Stopped {
+	if !r.IsOutvoted() {
+		r.checkDoubt()
 		return
 	}
 
@@ -50,8 +51,41 @@ func (r *Replica) CheckQuarantined() {
 	}
 }
 
+// IsOutvoted reports whether the replica is quarantined, and not only in doubt.
+func (r *Replica) IsOutvoted() bool {
+	d := r.Server.Divergence()
+	return d.Stopped && !d.InDoubt
+}
+
+// checkDoubt reports a violation if a replica answers a client while its state is in doubt.
+func (r *Replica) checkDoubt() {
+	before := r.Server.Divergence()
+	if !before.InDoubt {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(r.open, AttemptTimeout)
+	defer cancel()
+	served := r.servesClients(ctx)
+	// A doubt that has ended and begun again in between has left a later agreement.
+	if after := r.Server.Divergence(); served != "" && after.InDoubt && after.Verified == before.Verified {
+		r.world.Fail(plan.Agreement, fmt.Sprintf("%v is in doubt about its state, but has served %s", r, served))
+	}
+}
+
 // serves returns the name of a call that the replica has answered from its state, or "".
 func (r *Replica) serves(ctx context.Context) string {
+	if served := r.servesClients(ctx); served != "" {
+		return served
+	}
+	if _, err := r.Server.Backup(ctx, io.Discard); err == nil {
+		return "a backup"
+	}
+	return ""
+}
+
+// servesClients is like serves, but leaves out backups.
+func (r *Replica) servesClients(ctx context.Context) string {
 	for _, level := range []server.Level{server.Stale, server.Lease, server.Linearizable} {
 		if _, err := r.Server.Read(ctx, nil, level); err == nil {
 			return fmt.Sprint("a read at level ", level)
@@ -59,9 +93,6 @@ func (r *Replica) serves(ctx context.Context) string {
 	}
 	if r.Server.Barrier(ctx) == nil {
 		return "a barrier"
-	}
-	if _, err := r.Server.Backup(ctx, io.Discard); err == nil {
-		return "a backup"
 	}
 	return ""
 }
@@ -96,7 +127,7 @@ func (c *Cluster) duringQuarantine(n *Node, s *Step, damaged bool) {
 	episodes[w.IntN(len(episodes))]()
 	if w.IntN(2) == 0 && !c.Ended() && slices.Contains(c.Members(), n) {
 		w.Logf("operator: %v restarts without the comparison", n)
-		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
+		n.reconfigure(func(c *server.Config) { c.CompareInterval = -1 })
 		n.restartQuarantined(Ending(w.IntN(3)))
 	}
 }

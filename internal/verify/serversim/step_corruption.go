@@ -20,6 +20,8 @@ import (
 type Corrupter interface {
 	// Diverge commits a command that only p applies wrongly, so that its digest differs from all others.
 	Diverge(ctx context.Context, p *Process) error
+	// Mislead makes p apply the command of any Diverge or Overwrite wrongly, in a way of its own, until stop is called.
+	Mislead(p *Process) (stop func())
 	// Damage changes p's state behind its digest. It is called only if the state has its own disk, and
 	// records damage.StateDamaged.
 	Damage(ctx context.Context, p *Process) error
@@ -177,7 +179,7 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 				return err
 			}
 			return errors.New("it has just restored its snapshot")
-		case !p.Server.Divergence().Stopped:
+		case !p.IsOutvoted():
 			return fmt.Errorf("it still serves, and reports %+v", p.Server.Divergence())
 		case !n.isMarked():
 			return fmt.Errorf("it has no file %s, and would serve after a restart", markName[1:])
@@ -208,7 +210,15 @@ func (c *Cluster) dispute(first *Node, corrupter Corrupter) {
 	w, second := c.world, c.others(first)[0]
 	defer w.DisturbAll()()
 	w.locked(c.suspectAll)
-	if !c.spoil(second, corrupter.Diverge) {
+	diverge := func(ctx context.Context, p *Process) error {
+		if other := first.serving(); other != nil { // the second command would correct it
+			stop := corrupter.Mislead(other)
+			defer stop()
+			defer Sleep(ctx, compareInterval) // so that it has applied the command
+		}
+		return corrupter.Diverge(ctx, p)
+	}
+	if !c.spoil(second, diverge) {
 		return
 	}
 	w.Await("an alarm", func(context.Context) error {
@@ -220,6 +230,9 @@ func (c *Cluster) dispute(first *Node, corrupter Corrupter) {
 		return errors.New("states differ, and no member reports it")
 	})
 	Sleep(w.Context(), 3*compareInterval)
+	for _, p := range c.Processes() {
+		p.checkDoubt()
+	}
 	for _, n := range c.Members() { // any result is right, because the leader may be wrong too
 		w.attempt(n, repair)
 	}
@@ -263,8 +276,15 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 	w.Logf("operator: the cluster is repaired")
 }
 
+// overwrite undoes every divergence with a command. If a dispute prevents that, it first gives a majority the leader's state.
 func (c *Cluster) overwrite(corrupter Corrupter) {
-	c.atAnyMember("overwriting the error", corrupter.Overwrite)
+	c.atAnyMember("overwriting the error", func(ctx context.Context, p *Process) error {
+		err := corrupter.Overwrite(ctx, p)
+		if err != nil && p.Server.Divergence().InDoubt {
+			c.world.Logf("operator: the repair of %v, to end a dispute: %v", p, p.Repair(ctx))
+		}
+		return err
+	})
 }
 
 // agrees takes the next step in the repair of n, and returns nil once no member is wrong or raises the alarm.
@@ -272,7 +292,7 @@ func (c *Cluster) agrees(ctx context.Context, n *Node, sealed bool) error {
 	if n.refusal() != nil {
 		n.refetch()
 	}
-	if p := n.serving(); p != nil && (p.Wrong.Load() || (p.Config.CompareInterval == 0 && p.Server.Divergence().Stopped)) {
+	if p := n.serving(); p != nil && (p.Wrong.Load() || (p.Config.CompareInterval < 0 && p.Server.Divergence().Stopped)) {
 		err := p.Server.Repair(ctx)
 		c.world.Logf("operator: the repair of %v: %v", p, err)
 		if err != nil {

@@ -19,7 +19,7 @@ import (
 // IsTransient reports whether an error says nothing about the request itself.
 func IsTransient(err error) bool {
 	return slices.ContainsFunc([]error{server.ErrNotLeader, server.ErrBusy, server.ErrUnknown, server.ErrClosed, server.ErrRemoved,
-		context.Canceled, context.DeadlineExceeded}, func(t error) bool { return errors.Is(err, t) })
+		server.ErrDisputed, context.Canceled, context.DeadlineExceeded}, func(t error) bool { return errors.Is(err, t) })
 }
 
 // invalidRequests makes invalid calls at a member. Each must fail for the right reason, and change nothing.
@@ -168,7 +168,6 @@ func (p *Process) checkConfigs() {
 		func(c *server.Config) { c.Listener = nil },
 		func(c *server.Config) { c.Tick = -1 },
 		func(c *server.Config) { c.SnapshotInterval = -1 },
-		func(c *server.Config) { c.CompareInterval = -1 },
 		func(c *server.Config) { c.SegmentBytes = 64<<10 - 1 },
 		func(c *server.Config) { c.RetainSnapshots = -1 },
 		func(c *server.Config) { c.LogMemoryBytes = LogMemoryBytes - 1 },

@@ -42,7 +42,7 @@ func (n *Node) misconfigure(change func(*server.Config)) {
 // comparing reports whether the node's latest process takes part in the comparison of states.
 func (n *Node) comparing() bool {
 	p := n.serving()
-	return p == nil || p.Config.CompareInterval > 0
+	return p == nil || p.Config.CompareInterval >= 0
 }
 
 // checkedBarrier is Server.Barrier, which decides whether a replica is ready. It reports a violation if a ready replica's
@@ -108,7 +108,7 @@ func (s *Step) replaceState() {
 		n.Command("a detach", detach)
 	}
 	if s.Kind == plan.DamagedState { // a scrub would quarantine the replica, which is the subject of the step corrupt
-		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
+		n.reconfigure(func(c *server.Config) { c.CompareInterval = -1 })
 	}
 	start, started := n.runTampered(start, min(s.For, time.Second)+time.Second)
 	n.reconfigure(nil)

@@ -55,8 +55,8 @@ func (h *Handler) watch(q *web.Request) error {
 	if h.service.Changes.Ended(h.service.Server.Done()) {
 		return server.ErrClosed
 	}
-	if h.diverged() {
-		return server.ErrDiverged
+	if err := h.service.CheckState(); err != nil {
+		return err
 	}
 	defer h.watches.open.Add(-1)
 	if h.watches.open.Add(1) > watch.OpenMax {
@@ -136,9 +136,6 @@ func (h *Handler) barrier(ctx context.Context) error {
 	return h.service.Barrier(ctx)
 }
 
-// diverged reports whether this replica's changes may be wrong. Its watches then end, and resume at another replica.
-func (h *Handler) diverged() bool { return h.service.Server.Divergence().Stopped }
-
 // await returns the next change as soon as there is one. At time until it returns false, which guarantees that no write
 // acknowledged by then has changed the range. It fails if the reader was too slow, the client or the replica is gone,
 // or no quorum is reachable.
@@ -146,8 +143,8 @@ func (h *Handler) await(q *web.Request, r *store.Reader, until time.Time) (kv.En
 	ctx, cancel := context.WithDeadline(q.Context(), until)
 	defer cancel()
 	for woken := false; !h.service.Changes.Ended(h.service.Server.Done()); woken = true {
-		if h.diverged() {
-			return kv.EntryChange{}, false, server.ErrDiverged
+		if err := h.service.CheckState(); err != nil { // its changes may be wrong, so the watch resumes at another replica
+			return kv.EntryChange{}, false, err
 		}
 		c, ok, err := r.Next()
 		if ok || err != nil {
@@ -179,7 +176,7 @@ func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *store.Reader) {
 		if err == nil && !ok {
 			s.Progress(r.From)
 		}
-		for ok && s.Err == nil && !h.diverged() && !h.service.Changes.Ended(h.service.Server.Done()) {
+		for ok && s.Err == nil && h.service.CheckState() == nil && !h.service.Changes.Ended(h.service.Server.Done()) {
 			index, before := c.Index, fmt.Sprintf("id: %d\ndata: [", c.Index)
 			for ok && c.Index == index {
 				s.change(before, &c)

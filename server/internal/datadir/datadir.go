@@ -6,6 +6,7 @@
 //	superseded     a mark: a peer knows this replica with another directory
 //	diverged       a mark: the state has differed from the majority's, and the log's snapshot may too; or the
 //	               state machine's files belong to another history
+//	disputed       a mark: the state has differed from a voter's, and has not agreed with a majority since
 //	history        the history ID of a state machine with its own disk
 //	restoring/     the log that Restore is building
 //
@@ -39,6 +40,7 @@ const (
 	logName        = "log"
 	supersededName = "superseded"
 	divergedName   = "diverged"
+	disputedName   = "disputed"
 	historyName    = "history"
 	restoringName  = "restoring"
 )
@@ -74,6 +76,7 @@ type Dir struct {
 	isNew      bool          // there was no identity
 	superseded string        // the reason, or empty
 	diverged   core.Index    // the checkpoint, or zero
+	disputed   bool          // see MarkDisputed
 	foreign    *core.EntryID // see MarkForeign; nil if there is no such mark
 	restoring  bool          // a Restore is in progress, or was interrupted
 
@@ -204,6 +207,7 @@ func (d *Dir) read() (err error) {
 			d.diverged = core.Index(max(index, 1))
 		}
 	}
+	d.disputed = has(disputedName)
 	d.restoring = has(restoringName) && (d.isNew || !has(logName)) && isUnfinishedRestore(d.name(restoringName))
 	return nil
 }
@@ -215,6 +219,7 @@ func (d *Dir) read() (err error) {
 //	no replica            created       refused       refused       refused
 //	superseded            refused       clears it     refused       allowed
 //	diverged              quarantined   refused       keeps it      allowed
+//	disputed              in doubt      keeps it      keeps it      allowed
 //	foreign state         checked       refused       keeps it      allowed
 //	Config.Storage        allowed       allowed       refused       refused
 func (d *Dir) admit(u use, c *Claim) error {
@@ -301,6 +306,18 @@ func (d *Dir) MarkDiverged(at core.Index) error {
 		return d.remove(divergedName)
 	}
 	return d.replace(divergedName, fmt.Appendln(nil, uint64(at)))
+}
+
+// Disputed reports whether the directory was marked as disputed when it was opened.
+func (d *Dir) Disputed() bool { return d.disputed }
+
+// MarkDisputed records whether the state is in doubt. The mark has its own file, which earlier builds ignore: if they took it
+// for a divergence, a rollback could quarantine every replica.
+func (d *Dir) MarkDisputed(disputed bool) error {
+	if !disputed {
+		return d.remove(disputedName)
+	}
+	return d.replace(disputedName, nil)
 }
 
 // MarkSuperseded prevents further starts, and records why. Otherwise a supervisor would restart the replica until the

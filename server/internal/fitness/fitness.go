@@ -29,6 +29,9 @@ const (
 	// stuckAfter is how long one call to the state machine, or one write to the log, may take before a restart is the likely
 	// remedy. It is generous, because a restart would run a slow command again.
 	stuckAfter = 5 * time.Minute
+	// digestMax is for how long one digest of the state does not count against a replica. All replicas take the same digests,
+	// so another leader would pause as well. A call that takes longer may never return.
+	digestMax = time.Minute
 	// yieldInterval is the time between two leaderships that a replica gives up for the sake of a peer. The next leader
 	// may be no better.
 	yieldInterval = time.Minute
@@ -48,6 +51,8 @@ type Input struct {
 
 	Applied, Commit     core.Index
 	Restoring, Diverged bool
+	// Digesting is set while the state machine computes a digest for the comparison of states.
+	Digesting bool
 	// LeaderCommit is the latest commit index that a leader has sent, or zero if there is no leader. Preferred is set if this
 	// replica has a higher priority than its leader, and matters only while [Judge.HasCaughtUp] is false.
 	LeaderCommit core.Index
@@ -94,6 +99,8 @@ type Judge struct {
 	lag, logWrites, snapshotIO, logFull stopwatch
 	machineCalls                        stopwatch
 
+	workClock workClock
+
 	catchUp catchUp
 
 	yieldTerm core.Term
@@ -118,12 +125,13 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	if in.Applied >= j.target && !in.Restoring {
 		j.target = in.Commit
 	}
-	lag := j.lag.read(in.Now, in.Applied < j.target || in.Restoring, uint64(j.target))
+	workTime := j.workClock.read(in.Now, in.Digesting)
+	lag := j.lag.read(workTime, in.Applied < j.target || in.Restoring, uint64(j.target))
 	if in.Restoring { // a restore that is not over at once may take minutes
 		lag *= 2 * LagElections
 	}
 	hang := j.snapshotIO.read(in.Now, in.SnapshotIO.Begun != in.SnapshotIO.Ended, in.SnapshotIO.Ended)
-	full := j.logFull.read(in.Now, in.LogFull, 0)
+	full := j.logFull.read(workTime, in.LogFull, 0)
 
 	timeout := in.ElectionTimeout
 	lagMax := LagElections*timeout + in.Patience
@@ -155,7 +163,7 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	}
 
 	// A preferred voter is asked to take over as soon as it has the log, before any lag can show.
-	behind := lag >= decliningLag || (in.Preferred && !j.catchUp.done)
+	behind := lag+j.workClock.digestTime >= decliningLag || (in.Preferred && !j.catchUp.done)
 	v := Verdict{Declines: behind || full >= timeout || (in.DiskFull && stall >= timeout)}
 	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
 		j.yieldTerm = in.Term
@@ -192,6 +200,21 @@ func (c *catchUp) step(in *Input, roundMax time.Duration) {
 		c.done = short
 		c.goal = 0
 	}
+}
+
+// workClock is the time that the state machine has had for its work. It stands still during a digest, for up to digestMax.
+type workClock struct {
+	digest     stopwatch
+	digestTime time.Duration // of the digest in progress
+	stood      time.Duration // during earlier ones
+}
+
+func (c *workClock) read(now time.Duration, digesting bool) time.Duration {
+	if !digesting {
+		c.stood += c.digestTime
+	}
+	c.digestTime = min(c.digest.read(now, digesting, 0), digestMax)
+	return now - c.stood - c.digestTime
 }
 
 // stopwatch measures for how long something has been waiting without progress.

@@ -95,3 +95,23 @@ func TestPreferredVoterCatchesUpAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestDigestIsNoLagUnlessItHangs(t *testing.T) {
+	for _, c := range []struct{ digest, unfitAt time.Duration }{
+		{20 * time.Second, 25 * time.Second}, // the entry is not applied afterwards either
+		{time.Hour, digestMax + LagElections*time.Second},
+	} {
+		var j Judge
+		in := Input{ElectionTimeout: time.Second, Commit: 1, Digesting: true}
+		for v := j.Step(&in); !v.Unfit; v = j.Step(&in) {
+			if in.Digesting && v.Declines != (in.Now >= in.ElectionTimeout) {
+				t.Fatalf("after %v of a digest: %+v", in.Now, v)
+			}
+			in.Now += time.Second
+			in.Digesting = in.Now <= c.digest
+		}
+		if (in.Now - c.unfitAt).Abs() > time.Second {
+			t.Errorf("with a digest of %v, the replica is unfit after %v, want %v", c.digest, in.Now, c.unfitAt)
+		}
+	}
+}

@@ -1,5 +1,5 @@
 // Package verdict compares the states of replicas by their digests, and decides when a replica enters and leaves
-// quarantine. It has no clock, I/O or goroutines: samples and times go in, and decisions come out of [Judge.Step].
+// quarantine or doubt. It has no clock, I/O or goroutines: samples and times go in, and decisions come out of [Judge.Step].
 //
 // Each replica reaches its own verdicts, so a diverged leader decides nothing.
 package verdict
@@ -20,9 +20,14 @@ type Judge struct {
 	changed   bool          // there is a sample that has not been judged
 	judged    time.Duration // the last time that they were
 	damaged   bool          // the state contradicts its own digest
+	blank     bool          // this replica's latest digest says nothing about its state
 	summary   *Summary
 
-	// stoppedAt is the checkpoint at which this replica differed from a quorum, or zero while it serves. matchedAt is the
+	// doubtedAt is the latest checkpoint at which this replica differed from a voter while no digest had a quorum. It is zero
+	// once the replica has agreed with a quorum there or later.
+	doubtedAt core.Index
+
+	// stoppedAt is the checkpoint at which this replica differed from a quorum, or zero outside quarantine. matchedAt is the
 	// first one since then at which it agreed, and restored is set once a peer's snapshot has replaced its state.
 	stoppedAt, matchedAt core.Index
 	restored             bool
@@ -30,9 +35,10 @@ type Judge struct {
 
 // Summary has the fields of server.Divergence, which documents them.
 type Summary struct {
-	Alarm, Stopped, Damaged bool
-	Diverged, Disputed      []core.ReplicaID
-	Index, Verified         core.Index
+	Alarm, Stopped, InDoubt, Damaged bool
+	Diverged, Disputed               []core.ReplicaID
+	Index, Verified                  core.Index
+	NotCompared                      bool
 }
 
 // Input is what a step needs besides the samples.
@@ -64,8 +70,8 @@ type Change struct {
 	Index   core.Index
 }
 
-// NewJudge returns the judge of a replica whose checkpoints are interval apart. stoppedAt, unless zero, continues a
-// quarantine from before a restart.
+// NewJudge returns the judge of a replica whose checkpoints are interval apart. An interval of zero means that it compares
+// nothing. stoppedAt, unless zero, continues a quarantine from before a restart.
 func NewJudge(self core.ReplicaID, interval time.Duration, stoppedAt core.Index) Judge {
 	j := Judge{self: self, interval: interval, summary: &Summary{}}
 	j.stoppedAt = stoppedAt
@@ -77,8 +83,18 @@ func NewJudge(self core.ReplicaID, interval time.Duration, stoppedAt core.Index)
 	return j
 }
 
-// StoppedAt returns the checkpoint at which this replica's quarantine began, or zero while it serves.
+// ContinueDoubt continues a doubt from before a restart. The next agreement with a quorum ends it, whatever its index,
+// because a recovery may have replaced the end of the log. So the caller must not add the checkpoints that it replays.
+func (j *Judge) ContinueDoubt() {
+	j.doubtedAt = 1
+	j.summarize()
+}
+
+// StoppedAt returns the checkpoint at which this replica's quarantine began, or zero if it is not quarantined.
 func (j *Judge) StoppedAt() core.Index { return j.stoppedAt }
+
+// InDoubt reports whether this replica has differed from a voter, and has not agreed with a quorum since.
+func (j *Judge) InDoubt() bool { return j.doubtedAt != 0 }
 
 // Summary returns the result of the latest step. The judge never modifies it afterwards.
 func (j *Judge) Summary() *Summary { return j.summary }
@@ -92,6 +108,15 @@ func (j *Judge) Add(id core.ReplicaID, index core.Index, sum uint64, now time.Du
 	j.standings.of(id).add(n)
 	j.changed = true
 	return n
+}
+
+// NoteQuarantined records that a peer was quarantined when it sent its latest digest.
+func (j *Judge) NoteQuarantined(id core.ReplicaID) { j.standings.of(id).quarantined = true }
+
+// SetBlank records whether this replica's latest digest says nothing about its state. Agreement then verifies nothing.
+func (j *Judge) SetBlank(blank bool) {
+	j.changed = j.changed || blank != j.blank
+	j.blank = blank
 }
 
 // Damage records that this replica's state contradicts its digest. It returns the sample that withdraws the latest
@@ -135,6 +160,7 @@ func (j *Judge) judgeMembers(in *Input, out *Output) {
 		return s.id != j.self && !in.Latest.Has(s.id) && !in.Committed.Has(s.id)
 	})
 	own := j.standings.of(j.self)
+	var agreedAt, disputedAt core.Index
 	for _, s := range j.standings {
 		v, index := j.standings.judge(s, own, in.Committed.Joint(), in.Commit, in.Now-j.interval/2)
 		if v == Unknown || index < s.index || (v == Disputed && s.verdict == Diverged) {
@@ -144,7 +170,18 @@ func (j *Judge) judgeMembers(in *Input, out *Output) {
 			out.News = append(out.News, Change{s.id, v, index})
 		}
 		s.verdict, s.index = v, index
+
+		if s == own && v == Agrees {
+			agreedAt = index
+		}
+		// A learner must not be able to stop the voters. Nor must a peer that a majority has outvoted, even if this replica
+		// has restarted since, and has forgotten that.
+		if v == Disputed && in.Committed.Votes(s.id) && !s.quarantined {
+			disputedAt = max(disputedAt, index)
+		}
 	}
+	j.updateDoubt(agreedAt, disputedAt)
+
 	if own.verdict == Diverged {
 		j.matchedAt = 0
 		if j.stoppedAt == 0 {
@@ -152,6 +189,17 @@ func (j *Judge) judgeMembers(in *Input, out *Output) {
 		}
 	}
 	j.summarize()
+}
+
+// updateDoubt takes the latest checkpoints at which the samples show this replica to agree with a quorum, and to differ from a
+// voter without one. Only an agreement ends a doubt: that the other voter has fallen silent or was removed proves nothing.
+func (j *Judge) updateDoubt(agreedAt, disputedAt core.Index) {
+	switch {
+	case disputedAt > agreedAt:
+		j.doubtedAt = max(j.doubtedAt, disputedAt)
+	case agreedAt >= j.doubtedAt:
+		j.doubtedAt = 0
+	}
 }
 
 // maybeResume ends the quarantine once the state agrees with a quorum and the latest snapshot can be trusted too.
@@ -166,14 +214,19 @@ func (j *Judge) maybeResume(in *Input, out *Output) {
 	}
 	if j.restored || in.Snapshot.IsMarker() || in.Snapshot.Index >= j.matchedAt {
 		out.Resumed = own.index
-		j.Resume()
+		j.endQuarantine()
 	} else { // a marker could not reach the last entry of an idle cluster
 		out.NeedsSnapshot = j.matchedAt
 	}
 }
 
-// Resume ends the quarantine. Callers need it only after a repair whose result cannot be compared.
+// Resume ends the quarantine and the doubt, after a repair whose result cannot be compared.
 func (j *Judge) Resume() {
+	j.doubtedAt = 0
+	j.endQuarantine()
+}
+
+func (j *Judge) endQuarantine() {
 	j.stoppedAt, j.matchedAt = 0, 0
 	j.standings.of(j.self).verdict = Agrees
 	j.summarize()
@@ -196,18 +249,20 @@ func (j *Judge) Repaired(index core.Index, leader core.ReplicaID) (compared, dif
 
 func (j *Judge) summarize() {
 	before := j.summary
-	d := &Summary{Stopped: j.stoppedAt != 0, Damaged: j.damaged, Verified: before.Verified}
+	quarantined := j.stoppedAt != 0
+	d := &Summary{Stopped: quarantined || j.InDoubt(), InDoubt: j.InDoubt() && !quarantined, Damaged: j.damaged,
+		Verified: before.Verified, NotCompared: j.interval == 0 || j.blank}
 	for _, s := range j.standings {
 		switch {
-		case s.verdict == Diverged || (s.id == j.self && d.Stopped):
+		case s.verdict == Diverged || (s.id == j.self && quarantined):
 			d.Diverged, d.Index = append(d.Diverged, s.id), max(d.Index, s.index)
 		case s.verdict == Disputed:
 			d.Disputed, d.Index = append(d.Disputed, s.id), max(d.Index, s.index)
-		case s.verdict == Agrees && s.id == j.self:
+		case s.verdict == Agrees && s.id == j.self && !j.blank:
 			d.Verified = s.index
 		}
 	}
-	d.Alarm = d.Damaged || len(d.Diverged)+len(d.Disputed) > 0
+	d.Alarm = d.Stopped || d.Damaged || len(d.Diverged)+len(d.Disputed) > 0
 	if d.Alarm && before.Index != 0 {
 		d.Index = before.Index
 	}

@@ -103,3 +103,29 @@ func TestOutdatedVotersDecideNothing(t *testing.T) {
 	wantOutput(t, "while it catches up", j.Step(&Input{Latest: &three, Committed: &alone, Commit: 20}), Output{})
 	wantOutput(t, "afterwards", step(&j, time.Second, 0), Output{News: []Change{{1, Diverged, 60}}})
 }
+
+func TestDoubtLastsUntilAQuorumAgrees(t *testing.T) {
+	j, now := NewJudge(1, time.Second, 0), time.Duration(0)
+	for _, c := range []struct {
+		when    string
+		index   core.Index
+		digests []uint64
+		inDoubt bool
+	}{
+		{"a learner differs", 10, []uint64{7, 0, 0, 8}, false},
+		{"a voter differs", 20, []uint64{7, 8}, true},
+		{"only a learner agrees", 30, []uint64{7, 0, 0, 7}, true},
+		{"a quorum agrees", 40, []uint64{7, 0, 7}, false},
+		{"the idle state changes", 40, []uint64{9}, true},
+		{"a quorum agrees against a voter", 50, []uint64{7, 8, 7}, false},
+		{"that voter differs again, and the third is down", 60, []uint64{7, 8}, false},
+		{"all differ", 70, []uint64{7, 8, 9}, true},
+	} {
+		step(&j, now, c.index, c.digests...)
+		now += time.Second
+		step(&j, now, 0)
+		if s := j.Summary(); s.InDoubt != c.inDoubt || s.Stopped != c.inDoubt {
+			t.Fatalf("after %s, the summary is %+v", c.when, s)
+		}
+	}
+}

@@ -35,6 +35,8 @@ type standing struct {
 	samples []Sample
 	verdict Verdict
 	index   core.Index // of the verdict
+	// quarantined is set if the member has said so since its latest sample.
+	quarantined bool
 }
 
 // standings holds the standing of each member that has reported a digest, in the order of their IDs.
@@ -62,6 +64,7 @@ func (s *standing) add(n Sample) {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
 	s.samples = append(s.samples, n)
+	s.quarantined = false
 }
 
 func (s *standing) at(index core.Index) *Sample {

@@ -120,6 +120,7 @@ type Machine struct {
 
 	unexecuted error // the log has a command that this build cannot execute
 	executing  activity
+	zeroDigest bool // the state's own Digest has returned zero the last time
 
 	// These belong to the initial state; see initial.go.
 	begun         bool                   // a command or a snapshot has reached the state
@@ -347,10 +348,15 @@ func (m *Machine) Digest() uint64 {
 		h = digest.Word(digest.Word(h, uint64(m.revision)), m.feed.digest())
 	}
 	if m.hooks.Digest != nil {
-		return digest.Finish(digest.Word(h, m.hooks.Digest()))
+		own := m.hooks.Digest()
+		m.zeroDigest = own == 0
+		return digest.Finish(digest.Word(h, own))
 	}
 	return digest.Finish(digest.Word(h, m.stateDigest()))
 }
+
+// HasDigest tells the server whether the latest Digest covers the service's state, and not only the sessions.
+func (m *Machine) HasDigest() bool { return !m.zeroDigest }
 
 // Scrub implements replica.Scrubber. The default digest needs no scrubbing, because it reads the whole state.
 func (m *Machine) Scrub(from []byte) (next []byte, err error) {

@@ -66,7 +66,7 @@ func (b *backupWriter) Write(p []byte) (int, error) {
 			b.left = length
 			b.Header().Set("Content-Length", strconv.FormatInt(length, 10))
 		}
-		if len(b.server.Divergence().Disputed) > 0 {
+		if d := b.server.Divergence(); d.InDoubt || len(d.Disputed) > 0 {
 			b.Header().Set(kvapi.WarningHeader, kvapi.DisputedBackup)
 		}
 	}

@@ -51,10 +51,12 @@ var gauges = []gauge{
 		func(s *server.Status) float64 { return s.RefusingWrites.Seconds() }},
 	{Describe("divergence_alarm", "1 while this replica knows that the states of some replicas differ."),
 		func(s *server.Status) float64 { return flag(s.Divergence.Alarm) }},
-	{Describe("diverged", "1 while this replica refuses reads because its own state differs; see kvctl repair."),
+	{Describe("diverged", "1 while this replica refuses requests because its state differs and no majority agrees; see kvctl repair."),
 		func(s *server.Status) float64 { return flag(s.Divergence.Stopped) }},
 	{Describe("verified_index", "Index of the latest checkpoint at which this replica's state agreed with a majority."),
 		func(s *server.Status) float64 { return float64(s.Divergence.Verified) }},
+	{Describe("not_compared", "1 if this replica's state is not compared, because the comparison is off or the state has no digest."),
+		func(s *server.Status) float64 { return flag(s.Divergence.NotCompared) }},
 }
 
 // role has one series per role. The current role has the value 1.

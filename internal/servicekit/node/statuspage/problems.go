@@ -151,7 +151,7 @@ func (c *Cluster) checkHistory(p *problems, name string, s *node.Status) {
 }
 
 func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
-	if s.Unfit != "" && !s.Divergence.Stopped { // checkState reports that
+	if s.Unfit != "" && !s.Quarantined() { // checkState reports that
 		p.add(critical, name, "cannot do its work, because", s.Unfit+".")
 	}
 	if d := s.RefusingWrites; d > 0 {
@@ -188,11 +188,16 @@ func checkState(p *problems, name string, s *node.Status) {
 	switch {
 	case d.Damaged:
 		p.add(critical, name, "has a corrupt state, which contradicts its own digest.", repair)
+	case d.InDoubt:
+		p.add(critical, name, "refuses requests, because its state differs from another voter's, and no state has a majority.",
+			"A command may not be deterministic. See kvctl repair --help.")
 	case d.Stopped:
 		p.add(critical, name, "has diverged from the majority", at+", and refuses reads.", repair)
 	case len(d.Disputed) > 0:
 		p.add(critical, name, "has another state than replicas", fmt.Sprint(d.Disputed), at+", and no state has a majority.",
 			"A command may not be deterministic.")
+	case d.NotCompared:
+		p.add(warning, name, "is not compared with the others, because --compare-interval is 0 or its Digest returns 0.")
 	}
 }
 

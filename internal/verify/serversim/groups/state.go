@@ -47,7 +47,7 @@ func (s *step) corruptGroup() {
 		}
 
 		_ = o.writeAt(o.pick(hosts), g) // states are compared after entries
-		if !s.Is("disputed") && !victims[0].Server.Divergence().Stopped {
+		if !s.Is("disputed") && !victims[0].IsOutvoted() {
 			return fmt.Errorf("%v still serves", victims[0])
 		}
 		return o.reported(ctx, name.text, hosts, "diverged")

@@ -101,11 +101,16 @@ func (l *workload) Overwrite(ctx context.Context, p *serversim.Process) error {
 	return err
 }
 
-// Diverge implements serversim.Corrupter.
-func (l *workload) Diverge(ctx context.Context, p *serversim.Process) error {
+// Mislead implements serversim.Corrupter.
+func (l *workload) Mislead(p *serversim.Process) (stop func()) {
 	c := l.storeOf(p)
 	c.misled.Store(true)
-	defer c.misled.Store(false)
+	return func() { c.misled.Store(false) }
+}
+
+// Diverge implements serversim.Corrupter.
+func (l *workload) Diverge(ctx context.Context, p *serversim.Process) error {
+	defer l.Mislead(p)()
 	if err := l.Overwrite(ctx, p); err != nil && !p.Quarantined() {
 		return err
 	}

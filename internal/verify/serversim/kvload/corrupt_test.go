@@ -21,6 +21,7 @@ func durablePlan(kind plan.Kind, form string) *plan.Plan {
 func TestStatesThatAreWrong(t *testing.T) {
 	for want, p := range map[string]*plan.Plan{
 		"has diverged from the majority's": durablePlan(plan.Corrupt, "diverged"),
+		"this replica refuses requests":    durablePlan(plan.Corrupt, "disputed"),
 		"state is corrupt":                 durablePlan(plan.Corrupt, "damaged"),
 		"belong to different histories":    durablePlan(plan.WrongState, "restored"),
 		"is rolled back":                   durablePlan(plan.WrongDirectory, "rollback"),

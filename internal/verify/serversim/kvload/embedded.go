@@ -124,7 +124,8 @@ func (e embedded) finishProposal(w *write, result server.Result, err error) {
 // checkRefusal checks that a valid request has failed with one of the documented errors.
 func (e embedded) checkRefusal(request fmt.Stringer, err error) {
 	refusal, _ := errors.AsType[*server.RefusedError](err)
-	documented := []error{server.ErrNotLeader, server.ErrBusy, server.ErrClosed, server.ErrRemoved, context.Canceled, context.DeadlineExceeded}
+	documented := []error{server.ErrNotLeader, server.ErrBusy, server.ErrClosed, server.ErrRemoved, server.ErrDisputed,
+		context.Canceled, context.DeadlineExceeded}
 	_, isRead := request.(*read)
 	if errors.Is(err, server.ErrUnknown) || (!slices.ContainsFunc(documented, func(d error) bool { return errors.Is(err, d) }) &&
 		!(isRead && refusal != nil && refusal.Reason == core.RefusedTimeout)) {

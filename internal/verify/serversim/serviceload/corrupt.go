@@ -52,11 +52,16 @@ func (l *workload) Overwrite(ctx context.Context, p *serversim.Process) error {
 	return err
 }
 
-// Diverge implements serversim.Corrupter.
-func (l *workload) Diverge(ctx context.Context, p *serversim.Process) error {
+// Mislead implements serversim.Corrupter.
+func (l *workload) Mislead(p *serversim.Process) (stop func()) {
 	t := l.tapOf(p)
 	t.misled.Store(true)
-	defer t.misled.Store(false)
+	return func() { t.misled.Store(false) }
+}
+
+// Diverge implements serversim.Corrupter.
+func (l *workload) Diverge(ctx context.Context, p *serversim.Process) error {
+	defer l.Mislead(p)()
 	if err := errors.Join(l.Overwrite(ctx, p), p.Server.Barrier(ctx)); !p.Quarantined() {
 		return err
 	}

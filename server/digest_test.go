@@ -1,0 +1,158 @@
+package server
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+func TestSlowDigestsDoNotPileUp(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = &adder{cost: 4 * time.Second} })
+		l.write(s, 1)
+		time.Sleep(time.Minute)
+		if n := s.Measures().Checkpoints.Read().Count; n != 2 { // one measurement is not trusted
+			t.Errorf("%d digests of 4 s in a minute", n)
+		}
+	})
+}
+
+// pausingAdder has a digest that takes as long as the test says.
+type pausingAdder struct {
+	adder
+	pause *atomic.Int64
+}
+
+func (a *pausingAdder) Digest() uint64 {
+	time.Sleep(time.Duration(a.pause.Load()))
+	return a.adder.Digest()
+}
+
+func TestSlowDigestKeepsTheLeader(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		var pauses [4]atomic.Int64
+		leader := l.startLedBy1(func(c *Config) { c.Machine = &pausingAdder{pause: &pauses[c.ID]} })
+		term := l.status(leader).Term
+
+		// The followers finish first, and so could take over.
+		pauses[1].Store(int64(6 * time.Second))
+		pauses[2].Store(int64(2 * time.Second))
+		pauses[3].Store(int64(2 * time.Second))
+		stop := l.writeSteadily(leader, 1, 100*time.Millisecond)
+		time.Sleep(15 * time.Second)
+		if slowest := stop(); slowest < 5*time.Second {
+			t.Errorf("no write has waited for a digest: the slowest has taken %v", slowest)
+		}
+		if st := l.status(leader); st.Term != term {
+			t.Errorf("the term has risen from %d to %d", term, st.Term)
+		}
+		l.wantDiverged()
+	})
+}
+
+// skippingAdder keeps its state across restarts without being a replica.Persistent, and skips the entries that it has.
+type skippingAdder struct {
+	adder
+	applied uint64
+}
+
+func (a *skippingAdder) Apply(index, logTime uint64, command, reply []byte) []byte {
+	if index <= a.applied {
+		time.Sleep(40 * time.Millisecond) // so that the replay passes several checkpoints
+		return reply
+	}
+	a.applied = index
+	return a.adder.Apply(index, logTime, command, reply)
+}
+
+func TestStateAheadOfTheReplayRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		var disks [4]skippingAdder
+		skipping := func(c *Config) {
+			c.Machine = &disks[c.ID]
+			c.Limits = core.DefaultLimits()
+			c.Limits.ApplyBytes = 1
+		}
+		leader := l.startLedBy1(skipping)
+		l.keepWriting(leader, 4*time.Second)
+		l.stop(2)
+		s := l.start(2, skipping)
+		time.Sleep(10 * time.Second)
+
+		for id, s := range l.servers {
+			if n := s.Measures().Divergences.Load(); n != 0 {
+				t.Errorf("replica %d has raised %d alarms", id, n)
+			}
+		}
+		if d, st := s.Divergence(), l.status(s); d.Verified != st.Commit {
+			t.Errorf("at entry %d, the replica reports %+v", st.Commit, d)
+		}
+	})
+}
+
+// blankAdder has no digest, and reportingAdder says so.
+type (
+	blankAdder     struct{ adder }
+	reportingAdder struct{ blankAdder }
+)
+
+func (*blankAdder) Digest() uint64      { return 0 }
+func (*reportingAdder) HasDigest() bool { return false }
+
+func TestStateWithoutDigestIsNeverVerified(t *testing.T) {
+	for name, machine := range map[string]func(*Config){
+		"zero everywhere": func(c *Config) { c.Machine = &blankAdder{} },
+		"the others have gained a digest": func(c *Config) {
+			comparing(c)
+			if c.ID == 3 {
+				c.Machine = &reportingAdder{}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inLab(t, func(l *lab) {
+				l.keepWriting(l.startLedBy1(machine), twoCheckpoints)
+				time.Sleep(twoCheckpoints)
+				l.wantDiverged()
+				if d := l.status(l.servers[3]).Divergence; !d.NotCompared || d.Verified != 0 {
+					t.Errorf("the replica reports %+v", d)
+				}
+			})
+		})
+	}
+}
+
+func TestStateThatStaysEmptyIsFoundToDiffer(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(comparing)
+		adderOf(l.servers[2]).skew.Store(^uint64(0)) // each command adds zero
+		l.write(leader, 1)
+		time.Sleep(twoCheckpoints)
+		l.wantDiverged(2)
+		if d := leader.Divergence(); d.NotCompared || d.Verified == 0 {
+			t.Errorf("the leader reports %+v", d)
+		}
+	})
+}
+
+func TestComparisonLeavesAnIdleClusterIdle(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(comparing)
+		l.write(leader, 1)
+		before := l.status(leader)
+		time.Sleep(10 * time.Second)
+		for id, s := range l.servers {
+			if st := l.status(s); st.Last != before.Last || st.Divergence.Verified != st.Last.Index {
+				t.Errorf("the log of replica %d has gone from %v to %v, and it reports %+v", id, before.Last, st.Last, st.Divergence)
+			}
+		}
+	})
+}
