@@ -30,8 +30,9 @@ type Machine struct {
 	// string is unchanged, an error is "error: " and its message, and anything else is JSON.
 	Encode func(result any) []byte
 
-	err      error
-	unpacked string // the directory of the files of the last restore
+	err        error
+	hashFailed bool   // the latest call of GetHash
+	unpacked   string // the directory of the files of the last restore
 }
 
 var _ replica.Fallible = (*Machine)(nil)
@@ -73,15 +74,27 @@ func (m *Machine) Query(query, dst []byte) []byte {
 	return append(dst, reply.Encode(result, reply.JSON)...)
 }
 
-// Digest implements replica.StateMachine. It is the result of GetHash if SM is a statemachine.IHash, and otherwise
-// zero.
+// Digest implements replica.StateMachine. If SM is a statemachine.IHash, it is the result of GetHash, which must follow the
+// rules of replica.StateMachine, because servers compare it. It is zero otherwise, and if GetHash fails.
 func (m *Machine) Digest() uint64 {
-	if h, ok := m.SM.(statemachine.IHash); ok {
-		if sum, err := h.GetHash(); err == nil {
-			return sum
-		}
+	h, ok := m.SM.(statemachine.IHash)
+	if !ok {
+		return 0
 	}
-	return 0
+
+	sum, err := h.GetHash()
+	m.hashFailed = err != nil
+	if err != nil {
+		return 0
+	}
+	return sum
+}
+
+// HasDigest reports whether SM has a method GetHash whose latest call has not failed. If not, a server reports its state as not
+// compared, and sends its peers no digest.
+func (m *Machine) HasDigest() bool {
+	_, ok := m.SM.(statemachine.IHash)
+	return ok && !m.hashFailed
 }
 
 // Err implements replica.Fallible.

@@ -179,3 +179,23 @@ func TestExternalFileIsReadAfterSaveSnapshot(t *testing.T) {
 		}
 	}
 }
+
+// hashing is an archive with a hash, which fails on request.
+type hashing struct {
+	archive
+	err error
+}
+
+func (h *hashing) GetHash() (uint64, error) { return 7, h.err }
+
+func TestOnlyAHashIsADigest(t *testing.T) {
+	for _, c := range []struct {
+		sm   statemachine.IStateMachine
+		want uint64
+	}{{&archive{}, 0}, {&hashing{}, 7}, {&hashing{err: statemachine.ErrNotImplemented}, 0}} {
+		m := &dragonboat.Machine{SM: c.sm}
+		if got := m.Digest(); got != c.want || m.HasDigest() != (c.want != 0) {
+			t.Errorf("%+v has the digest %d, and HasDigest returns %t", c.sm, got, m.HasDigest())
+		}
+	}
+}

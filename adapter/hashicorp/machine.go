@@ -197,10 +197,23 @@ func (m *Machine) Restore(r io.Reader) error {
 	return lent.Read(r, func(r io.Reader) error { return m.FSM.Restore(&source{ReadCloser: io.NopCloser(r)}) })
 }
 
-// Digest implements replica.StateMachine. It is zero, unless the FSM has a method Digest() uint64.
+// digester is an FSM that can be compared.
+type digester interface{ Digest() uint64 }
+
+// Digest implements replica.StateMachine. If the FSM has a method Digest() uint64, that must follow the rules of
+// replica.StateMachine, because servers compare it. Otherwise the result is zero.
 func (m *Machine) Digest() uint64 {
-	if d, ok := m.FSM.(interface{ Digest() uint64 }); ok {
-		return d.Digest()
+	d, ok := m.FSM.(digester)
+	if !ok {
+		return 0
 	}
-	return 0
+	defer m.pending.releaseIfBlocking()()
+	return d.Digest()
+}
+
+// HasDigest reports whether the FSM has a method Digest. If not, a server reports its state as not compared, and sends its
+// peers no digest. So the method can be added to one replica at a time.
+func (m *Machine) HasDigest() bool {
+	_, ok := m.FSM.(digester)
+	return ok
 }

@@ -222,3 +222,22 @@ func TestReadErrorThatTheFSMDrops(t *testing.T) {
 		t.Errorf("got %v, want the error of the read", err)
 	}
 }
+
+// hashedJournal is a journal with a digest.
+type hashedJournal struct{ journal }
+
+func (j *hashedJournal) Digest() uint64 { return uint64(1 + len(j.copy().Logs)) }
+
+// Two of three replicas have gained a digest, as during a rolling upgrade.
+func TestFSMWithoutDigestIsNotCompared(t *testing.T) {
+	servers := servertest.Start(t, &hashicorp.Machine{FSM: new(journal)}, &hashicorp.Machine{FSM: new(hashedJournal)},
+		&hashicorp.Machine{FSM: new(hashedJournal)})
+	for d := servers[1].Divergence(); !d.Alarm && (d.Verified == 0 || servers[0].Measures().Checkpoints.Read().Count < 2); {
+		time.Sleep(10 * time.Millisecond)
+		d = servers[1].Divergence()
+	}
+	if without, with := servers[0].Divergence(), servers[1].Divergence(); !without.NotCompared || without.Verified != 0 ||
+		without.Alarm || with.NotCompared || with.Alarm {
+		t.Errorf("the replicas report %+v and %+v", without, with)
+	}
+}
