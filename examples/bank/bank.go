@@ -2,16 +2,24 @@ package main
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"hash/fnv"
 	"io"
 )
 
 // bank is the state machine. A command is "ada pays bob 3", and a query is a name.
-type bank struct{ balances map[string]int }
+type bank struct {
+	balances map[string]int
+	digest   uint64 // the sum of the accounts' hashes
+}
 
-func newBank() *bank { return &bank{balances: map[string]int{"ada": 1000}} }
+func newBank() *bank {
+	b := &bank{balances: map[string]int{}}
+	b.add("ada", 1000)
+	return b
+}
 
 func (b *bank) Apply(_, _ uint64, command, reply []byte) []byte {
 	var from, to string
@@ -21,12 +29,27 @@ func (b *bank) Apply(_, _ uint64, command, reply []byte) []byte {
 		return append(reply, "refused"...)
 	}
 
-	b.balances[from] -= amount
-	b.balances[to] += amount
-	if b.balances[from] == 0 {
-		delete(b.balances, from)
-	}
+	b.add(from, -amount)
+	b.add(to, amount)
 	return append(reply, "paid"...)
+}
+
+// add changes a balance, and replaces the account's hash in the digest.
+func (b *bank) add(name string, amount int) {
+	if old, ok := b.balances[name]; ok {
+		b.digest -= hashAccount(name, old)
+	}
+	b.balances[name] += amount
+	if b.balances[name] == 0 {
+		delete(b.balances, name)
+	} else {
+		b.digest += hashAccount(name, b.balances[name])
+	}
+}
+
+func hashAccount(name string, balance int) uint64 {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", name, balance))
+	return binary.LittleEndian.Uint64(sum[:])
 }
 
 func (b *bank) Query(name, reply []byte) []byte {
@@ -40,11 +63,12 @@ func (b *bank) Snapshot() io.WriterTo {
 
 func (b *bank) Restore(r io.Reader) error {
 	clear(b.balances)
-	return json.NewDecoder(r).Decode(&b.balances)
+	err := json.NewDecoder(r).Decode(&b.balances)
+	b.digest = 0
+	for name, balance := range b.balances {
+		b.digest += hashAccount(name, balance)
+	}
+	return err
 }
 
-func (b *bank) Digest() uint64 {
-	h := fnv.New64a()
-	fmt.Fprint(h, b.balances) // fmt sorts the keys
-	return h.Sum64()
-}
+func (b *bank) Digest() uint64 { return b.digest }
