@@ -85,7 +85,7 @@ func TestRedirectsStayWithinTheAddresses(t *testing.T) {
 // The replica accepts connections, and never answers. The clock is the bubble's.
 func TestAbandonedHandshakesEnd(t *testing.T) {
 	for name, config := range map[string]Config{"TLS": {TLS: new(tls.Config)}, "CAs": {CAs: x509.NewCertPool}} {
-		synctest.Test(t, func(t *testing.T) {
+		test := func(t *testing.T) {
 			var dialed, closed atomic.Int64
 			config.Addresses = []string{"replica:1"}
 			config.Dial = func(context.Context, string, string) (net.Conn, error) {
@@ -111,8 +111,9 @@ func TestAbandonedHandshakesEnd(t *testing.T) {
 			time.Sleep(handshakeTimeout)
 			synctest.Wait()
 			if dialed.Load() == 0 || closed.Load() != dialed.Load() {
-				t.Errorf("with %s, %d of %d connections were closed", name, closed.Load(), dialed.Load())
+				t.Errorf("%d of %d connections were closed", closed.Load(), dialed.Load())
 			}
-		})
+		}
+		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
 }
