@@ -36,6 +36,7 @@ import (
 // To other users, and at the replica's own port, such a session does not exist. Sessions get status 409 until all
 // members have run together on a release that has HandlerFor, without --max-cluster-version.
 func (r *Replica) HandlerFor(user func(*http.Request) string) http.Handler {
+	r.hasMount.Store(true)
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		r.serveMounted(w, q.WithContext(context.WithValue(q.Context(), mountedKey{}, mount{q, user})))
 	})
@@ -52,6 +53,11 @@ type mount struct {
 // sessionUser returns the machine.Call.User for a request that opens or uses a session.
 func (r *Replica) sessionUser(q *http.Request) (uint64, error) {
 	m, mounted := q.Context().Value(mountedKey{}).(mount)
+	if !mounted && r.hasMount.Load() && r.hasLostContext(q) {
+		// The request may have come through HandlerFor, and must not reach the sessions of the replica's own port.
+		return 0, node.NewError("forbidden", "middleware from Replica.Use has replaced the request's context, which says whose "+
+			"session this is; derive the new context from Request.Context")
+	}
 	if !mounted {
 		return 0, nil
 	}
@@ -69,6 +75,11 @@ func (r *Replica) sessionUser(q *http.Request) (uint64, error) {
 	}
 	sum := sha256.Sum256([]byte(user))
 	return max(binary.LittleEndian.Uint64(sum[:]), 1), nil
+}
+
+// hasLostContext reports whether middleware has dropped the values that Replica.entry has passed to it.
+func (r *Replica) hasLostContext(q *http.Request) bool {
+	return len(r.middleware) > 0 && q.Context().Value(connKey{}) == nil
 }
 
 // checkUsersInEffect returns an error unless all members keep the users of sessions.

@@ -161,6 +161,36 @@ func TestSessionsBelongToUsers(t *testing.T) {
 	want("200 999990", "ada", pay, session, "2")
 }
 
+// The context tells a mounted handler's request from one at the replica's own port.
+func TestMiddlewareThatDropsTheContextSharesNoSession(t *testing.T) {
+	t.Parallel()
+	replicas := make(chan *service.Replica, 1)
+	s := *Service
+	s.Setup = func(r *service.Replica) error {
+		r.Use(func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+				if q.Header.Get("Drop") != "" {
+					q = q.WithContext(t.Context())
+				}
+				next.ServeHTTP(w, q)
+			})
+		})
+		replicas <- r
+		return nil
+	}
+	l := newLone(t)
+	l.start(s.Run)
+	const open = "POST /v1/sessions"
+	l.want("200", open, "", "Drop: yes") // nothing is mounted yet
+
+	mounted := (<-replicas).HandlerFor(userOf)
+	l.want("200", open, "")
+	got := serve(mounted, open, "", "Cookie", "user=eve", "Drop", "yes")
+	if !strings.HasPrefix(got, "403") || !strings.Contains(got, "Request.Context") {
+		t.Errorf("a session without its user: %s", got)
+	}
+}
+
 func TestAdminToken(t *testing.T) {
 	t.Parallel()
 	l := newLone(t)
