@@ -14,7 +14,8 @@ type FieldDifference struct {
 }
 
 // DifferingFields is like Diff, but a field of a linked list, a tree or a shared object is one field, however many paths
-// lead to it. Its patterns match all those paths.
+// lead to it. Its patterns match all those paths. If a field refers to the wrong one of some objects that are also compared
+// elsewhere, the difference is in that field, and not in those of the objects.
 func DifferingFields(a, b *Node) (fields []FieldDifference) {
 	const pathsMax = 64
 	d := differ{most: pathsMax, seen: map[[2]*Node]bool{}}
@@ -23,8 +24,15 @@ func DifferingFields(a, b *Node) (fields []FieldDifference) {
 	l := layout{owners: map[string]int{}, parents: map[reflect.Type]map[string]bool{}, references: map[*part]int{}}
 	l.addNode(a, "")
 	l.addNode(b, "")
+	pairs := pairingsOf(a, b)
 	for i, difference := range d.found {
-		f := FieldDifference{difference, l.patterns(difference.Field, d.trails[i])}
+		trail := d.trails[i]
+		if fields, length, ok := pairs.holder(trail); ok {
+			difference.Field = strings.Join(strings.Split(difference.Field, ".")[:fields], ".")
+			trail = trail[:length]
+		}
+
+		f := FieldDifference{difference, l.patterns(difference.Field, trail)}
 		if !slices.ContainsFunc(fields, func(old FieldDifference) bool { return old.Covers(f) }) {
 			fields = append(slices.DeleteFunc(fields, f.Covers), f)
 		}

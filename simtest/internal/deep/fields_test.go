@@ -1,7 +1,9 @@
 package deep
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -11,6 +13,10 @@ type (
 	chain   struct {
 		local, kept counter
 		prev, next  *chain
+	}
+	job struct {
+		name, payload string
+		position      int
 	}
 	folder struct{ files map[string]*file }
 	file   struct {
@@ -70,6 +76,79 @@ var flagged = map[string]struct {
 			data int
 		}{folder{map[string]*file{"a": {flag, inner}}}, data}
 	}, []string{"flag"}},
+}
+
+// jobs returns two jobs in the order of their names, and in that of a heap, which is reversed if flag is set.
+func jobs(flag bool, data int) (sorted, heap []*job) {
+	sorted = []*job{{name: "a", payload: fmt.Sprint("x", data)}, {name: "b", payload: fmt.Sprint("y", data)}}
+	heap = slices.Clone(sorted)
+	if flag {
+		slices.Reverse(heap)
+	}
+	return sorted, heap
+}
+
+// reordered has values whose objects are in two places, of which flag changes one.
+var reordered = map[string]struct {
+	make func(flag bool, data int) any
+	want []string
+}{
+	"a map and a heap": {func(flag bool, data int) any {
+		sorted, heap := jobs(flag, data)
+		return &struct {
+			byName map[string]*job
+			heap   []*job
+		}{map[string]*job{"a": sorted[0], "b": sorted[1]}, heap}
+	}, []string{"heap"}},
+
+	"a heap with positions, before a sorted list": {func(flag bool, data int) any {
+		sorted, heap := jobs(flag, data)
+		for i, j := range heap {
+			j.position = i
+		}
+		return &struct{ heap, sorted []*job }{heap, sorted}
+	}, []string{"heap", "position"}},
+
+	"a heap that keeps a removed job": {func(flag bool, data int) any {
+		sorted, heap := jobs(false, data)
+		if !flag {
+			heap = append([]*job{{name: "removed", payload: strings.Repeat("z", valueBytes)}}, heap...)
+		}
+		return &struct {
+			byName map[string]*job
+			heap   []*job
+		}{map[string]*job{"a": sorted[0], "b": sorted[1]}, heap}
+	}, []string{"heap"}},
+
+	"the last one that was used": {func(flag bool, data int) any {
+		sorted, heap := jobs(flag, data)
+		return &struct {
+			byName map[string]*job
+			recent *job
+		}{map[string]*job{"a": sorted[0], "b": sorted[1]}, heap[0]}
+	}, []string{"recent"}},
+}
+
+func TestPatternsHideNoObjectThatIsComparedElsewhere(t *testing.T) {
+	for name, c := range reordered {
+		t.Run(name, func(t *testing.T) {
+			var patterns []string
+			for _, f := range DifferingFields(Capture(c.make(false, 1), Options{}), Capture(c.make(true, 1), Options{})) {
+				patterns = append(patterns, f.Patterns...)
+			}
+			if !slices.Equal(patterns, c.want) {
+				t.Errorf("the patterns are %q, want %q", patterns, c.want)
+			}
+
+			sum := func(flag bool, data int) uint64 {
+				sum, _ := Digest(c.make(flag, data), Options{Ignore: patterns})
+				return sum
+			}
+			if sum(false, 1) != sum(true, 1) || sum(false, 1) == sum(false, 2) {
+				t.Errorf("%q must hide the order, and not the data", patterns)
+			}
+		})
+	}
 }
 
 func count(flag bool) int {
