@@ -1,5 +1,5 @@
 // Package testseeds reads the environment variables that choose the seeds of a simulation of real goroutines. They are
-// those of package simtest.
+// those of package simtest. It also tells which seeds the flag -run selects.
 package testseeds
 
 import (
