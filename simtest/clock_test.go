@@ -2,15 +2,19 @@ package simtest_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"log"
 	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"testing"
@@ -29,7 +33,28 @@ type leases struct {
 	swept   time.Time
 	stop    chan struct{}
 	workers sync.WaitGroup
+	janitor *janitor
 }
+
+// A janitor has a goroutine that only its finalizer stops, as some libraries for caches do.
+type janitor struct{ stop chan struct{} }
+
+func newJanitor() *janitor {
+	stop := make(chan struct{})
+	go func() { <-stop }()
+	j := &janitor{stop}
+	runtime.SetFinalizer(j, func(j *janitor) { close(j.stop) })
+	return j
+}
+
+// signals has channels that state machines share, as a database may.
+var signals = sync.Pool{New: func() any { return make(chan struct{}, 1) }}
+
+// changed is closed and replaced by each command of one variant.
+var changed = struct {
+	sync.Mutex
+	signal chan struct{}
+}{signal: make(chan struct{})}
 
 // variant reports whether the mistake has that word.
 func variant(word string) bool { return strings.Contains("-"+mistake+"-", "-"+word+"-") }
@@ -44,6 +69,9 @@ var outside = sync.OnceValue(func() chan chan struct{} {
 	}()
 	return requests
 })
+
+// logger formats the local time, which it would not do for io.Discard itself.
+var logger = log.New(struct{ io.Writer }{io.Discard}, "", log.LstdFlags)
 
 func onFakeClock() bool { return time.Now().Year() == 2000 }
 
@@ -60,6 +88,20 @@ func newLeases() *leases {
 		s.year = time.Now().Year()
 	case variant("outside"):
 		outside()
+	case variant("cleanup"):
+		s.workers.Go(s.tick)
+	case variant("finalized"):
+		s.janitor = newJanitor()
+		runtime.GC()
+	case variant("labeled"):
+		go pprof.Do(context.Background(), pprof.Labels("task", "tick"), func(context.Context) { s.tick() })
+	case variant("grandchild"):
+		go func() { go s.tick() }()
+	case variant("farewell"): // Close does not wait for it.
+		go func() {
+			<-s.stop
+			logger.Print("stopped")
+		}()
 	}
 	return s
 }
@@ -97,7 +139,7 @@ func (s *leases) listen() {
 }
 
 func (s *leases) Close() {
-	if !variant("leaked") {
+	if !variant("leaked") && !variant("cleanup") && !variant("labeled") && !variant("grandchild") {
 		close(s.stop)
 		s.workers.Wait()
 	}
@@ -111,6 +153,20 @@ func (s *leases) Apply(_, ticks uint64, command, reply []byte) []byte {
 		done := make(chan struct{})
 		outside() <- done
 		<-done
+	case variant("pool"):
+		signal := signals.Get().(chan struct{})
+		signal <- struct{}{}
+		<-signal
+		signals.Put(make(chan struct{}, 1))
+	case variant("broadcast"):
+		changed.Lock()
+		defer changed.Unlock()
+		close(changed.signal)
+		changed.signal = make(chan struct{})
+	case variant("zone"):
+		reply = at.AppendFormat(reply, time.DateOnly)
+	case variant("evening"): // Only a zone east of UTC has another date then.
+		reply = time.Unix(1_700_000_000, 0).AppendFormat(reply, time.DateOnly)
 	case variant("stuck") && onFakeClock():
 		<-make(chan struct{})
 	case variant("panics") && onFakeClock():
@@ -171,8 +227,23 @@ func TestLeases(t *testing.T) {
 		t.Skip("other tests run it")
 	}
 	spec := simtest.Spec[*leases]{New: newLeases, Command: leaseName, Query: leaseName, Operations: 8,
-		FakeClock: variant("asked")}
+		FakeClock: variant("asked"), AcceptRisks: strings.Fields(os.Getenv("ACCEPT"))}
+	if variant("utc") {
+		time.Local = time.UTC
+	}
+	if variant("logging") {
+		logInBackground(t)
+	}
 	switch {
+	case variant("cleanup"):
+		spec.New = func() *leases {
+			s := newLeases()
+			t.Cleanup(func() { close(s.stop) })
+			return s
+		}
+	case variant("parallel"):
+		testInParallel(t, spec)
+		return
 	case variant("read"):
 		spec.State = func(s *leases) any { return s.live() }
 	case variant("caller"):
@@ -190,9 +261,6 @@ func TestLeases(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = os.Remove("shared") })
-		if variant("counted") {
-			t.Cleanup(func() { _, _ = os.MkdirTemp(os.Getenv("SETUP_DIR"), "cleanup") })
-		}
 		spec.Invariant = func(*leases) error {
 			_, err := os.Stat("shared")
 			return err
@@ -204,6 +272,33 @@ func TestLeases(t *testing.T) {
 		}
 	}
 	simtest.Machine(t, spec)
+}
+
+func logInBackground(t *testing.T) {
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		for t.Context().Err() == nil {
+			logger.Print("flushed")
+			time.Sleep(time.Millisecond)
+		}
+	})
+}
+
+// testInParallel runs spec in parallel tests, which must leave the local time zone as it was.
+func testInParallel(t *testing.T, spec simtest.Spec[*leases]) {
+	before := time.Unix(0, 0).String()
+	t.Cleanup(func() {
+		if after := time.Unix(0, 0).String(); after != before {
+			t.Errorf("the zone has changed: %s, then %s", before, after)
+		}
+	})
+	for range 3 {
+		t.Run("copy", func(t *testing.T) {
+			t.Parallel()
+			simtest.Machine(t, spec)
+		})
+	}
 }
 
 // setUpAndCleanUp creates two directories, of which the test's clean-up removes one, and the returned function the other. It
@@ -238,6 +333,11 @@ func TestComparisonWithTheClockIsFound(t *testing.T) {
 		"local-twice":    nil,
 		"date":           {commands(1)},
 		"sweep":          nil,
+		"local-logging":  nil,
+
+		"local-asked":           {commands(2)},
+		"local-cleanup-asked":   nil,
+		"local-finalized-asked": nil,
 	} {
 		t.Run(mistake, func(t *testing.T) {
 			t.Parallel()
@@ -249,45 +349,112 @@ func TestComparisonWithTheClockIsFound(t *testing.T) {
 	}
 }
 
-func TestComparisonWithTheClockIsReplayed(t *testing.T) {
+func TestDependenceOnTheZoneIsFound(t *testing.T) {
 	t.Parallel()
-	saved := []string{replay.FindString(user{t, "TestLeases", "local"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "SEAWORTHY_REPLAY"))}
-	saved = append(saved, "SEAWORTHY_FAKE_CLOCK=0") // The report's command must work on its own.
-	user{t, "TestLeases", "local"}.fails(saved, `depends\s+on\s+the\s+clock`, commands(2))
-	out, passed := user{t, "TestLeases", "fixed"}.run(saved...)
-	if !passed {
-		t.Errorf("the script fails after the fix:\n%s", out)
+	for _, c := range []struct{ mistake, tz string }{
+		{"zone", "UTC"}, {"zone", ""}, {"zone", ":Asia/Tokyo"}, {"evening", "UTC"},
+		{"zone-caller", "UTC"}, {"zone-ticker", "UTC"}, {"zone-asked", "UTC"},
+	} {
+		t.Run(c.mistake+"/"+c.tz, func(t *testing.T) {
+			t.Parallel()
+			user{t, "TestLeases", c.mistake}.fails([]string{"SEAWORTHY_SEEDS=1", "TZ=" + c.tz},
+				"nondeterministic Apply: the reply", commands(1), "in the time zone UTC[-+]1", `depends\s+on\s+the\s+local\s+zone`)
+		})
+	}
+}
+
+func TestFailureOnTheFakeClockIsReplayed(t *testing.T) {
+	t.Parallel()
+	for mistake, cause := range map[string]string{"local": "clock", "local-asked": "clock", "evening": "local"} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			u := user{t, "TestLeases", mistake}
+			saved := []string{replay.FindString(u.fails([]string{"SEAWORTHY_SEEDS=1", "TZ=UTC"}, "SEAWORTHY_REPLAY")), "TZ=UTC"}
+			u.fails(saved, `depends\s+on\s+the\s+`+cause)
+			out, passed := user{t, "TestLeases", "fixed"}.run(saved...)
+			if !passed {
+				t.Errorf("the script fails after the fix:\n%s", out)
+			}
+		})
 	}
 }
 
 func TestPassSaysWhatTheFakeClockHasTested(t *testing.T) {
 	t.Parallel()
 	const (
-		same       = "decades later got the same results\n"
-		background = same + ".*not tested on the fake clock: time that passes"
-		cannot     = "not tested: comparisons with time.Now, because the state machine cannot run on a fake clock: "
+		same       = "decades later got the same results"
+		everywhere = same + ", also in other time zones\n"
+		background = ".*not tested on the fake clock: time that passes"
+		sameZone   = same + "\n.*not tested: dependence on the local time zone, because "
 	)
-	for mistake, want := range map[string]string{
-		"plain":    same + `[^\n]*--- PASS`,
-		"ticker":   background,
-		"leaked":   background,
-		"timer":    background,
-		"listener": background,
-		"dated":    same + ".*not compared on the fake clock: the states, because a new state machine",
-		"read":     same + ".*not compared on the fake clock: the states, because what is read",
-		"outside":  cannot + ".*fatal error: close of synctest channel",
-		"panics":   cannot + ".*the clock is wrong",
-		"setup":    cannot + "a second process of the test has failed",
+	for _, c := range []struct{ mistake, accept, want string }{
+		{"plain", "", everywhere + ".*\n.*environment variables, which were not varied"},
+		{"pool", "", everywhere},
+		{"farewell", "", everywhere},
+		{"ticker", "", everywhere + background},
+		{"timer", "", everywhere + background},
+		{"listener", "", everywhere + background},
+		{"dated", "", everywhere + ".*not compared on the fake clock: the states, because a new state machine"},
+		{"read", "", everywhere + ".*not compared on the fake clock: the states, because what is read"},
+		{"logging", "", sameZone + "another goroutine may use it: .*logInBackground"},
+		{"zone-utc", "", sameZone + "the program sets time.Local"},
+		{"zone", "time-zone", sameZone + "Spec.AcceptRisks accepts"},
+		{"leaked", "fake-clock", "not tested: comparisons with time.Now .* because Spec.AcceptRisks accepts"},
+		{"leaked-asked", "", same},
+		{"cleanup-asked", "", same},
+		{"finalized-asked", "", same},
 	} {
-		t.Run(mistake, func(t *testing.T) {
+		t.Run(c.mistake, func(t *testing.T) {
 			t.Parallel()
-			env := []string{"SEAWORTHY_SEEDS=3", "SETUP_DIR=" + t.TempDir()}
-			out, passed := user{t, "TestLeases", mistake}.run(env...)
-			if !passed || !regexp.MustCompile(want).MatchString(out) {
-				t.Errorf("want a pass with %q:\n%s", want, out)
+			out, passed := user{t, "TestLeases", c.mistake}.run("SEAWORTHY_SEEDS=1", "ACCEPT="+c.accept)
+			if !passed || !regexp.MustCompile(c.want).MatchString(out) {
+				t.Errorf("want a pass with %q:\n%s", c.want, out)
 			}
 		})
 	}
+}
+
+// The seeds of one test must get neither the zone nor the pooled channels of another's fake clock.
+func TestParallelTestsTakeTurnsOnTheFakeClock(t *testing.T) {
+	t.Parallel()
+	cmd := user{t, "TestLeases", "parallel-pool"}.command()
+	cmd.Args = append(cmd.Args, "-test.parallel=4")
+	out, err := cmd.CombinedOutput()
+	if err != nil || strings.Count(string(out), "also in other time zones") != 3 {
+		t.Errorf("want three passes in other zones, got %v:\n%s", err, out)
+	}
+}
+
+func TestFakeClockThatCannotRunFails(t *testing.T) {
+	t.Parallel()
+	const (
+		outlives = "a goroutine outlives the state machine.*\n.*simtest_test"
+		crashed  = "a second process of the test has crashed with fatal error: close of synctest channel"
+	)
+	for mistake, want := range map[string]string{
+		"leaked":        outlives,
+		"cleanup":       outlives,
+		"finalized":     outlives,
+		"grandchild":    outlives,
+		"outside":       outlives,
+		"labeled":       "a goroutine outlives the state machine",
+		"panics":        "on the fake clock, .*the clock is wrong",
+		"panics-asked":  "on the fake clock, .*the clock is wrong",
+		"outside-asked": crashed,
+		"setup-asked":   "a second process of the test has failed",
+	} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			user{t, "TestLeases", mistake}.fails([]string{"SEAWORTHY_SEEDS=1", "SETUP_DIR=" + t.TempDir()},
+				"cannot be tested: "+want, "PASS: TestLeases/seed=1", "Spec.Close", "Spec.FakeClock", `AcceptRisks: \[\]string\{"fake-clock"\}`)
+		})
+	}
+}
+
+// Nothing warns of a channel that a command leaves in a package variable, and nothing can recover from its use.
+func TestCrashOnTheFakeClockIsAnnounced(t *testing.T) {
+	t.Parallel()
+	user{t, "TestLeases", "broadcast"}.fails(nil, `(?s)set Spec.FakeClock\n.*fatal error: close of synctest channel`)
 }
 
 // A second process may delete the files of the first, or wait for its locks. If it runs, it leaves nothing behind.
@@ -298,10 +465,9 @@ func TestSecondProcessRunsOnlyOnRequest(t *testing.T) {
 		name, mistake, variable, says string
 		processes                     int
 	}{
-		{"default", "tidy", "0", "not tested: comparisons with time.Now.* set Spec.FakeClock", 1},
+		{"default", "tidy", "0", tested, 1},
 		{"field", "tidy-asked", "0", tested, 2},
 		{"variable", "tidy", "1", tested, 2},
-		{"no verdict", "tidy-panics-asked", "0", "cannot run on a fake clock", 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -320,16 +486,16 @@ func TestSecondProcessRunsOnlyOnRequest(t *testing.T) {
 	}
 }
 
-func TestPassWithoutTheSubtestClockSaysSo(t *testing.T) {
+func TestPassWithoutTheFakeClockSaysSo(t *testing.T) {
 	t.Parallel()
 	out, passed := user{t, "TestLeases$/^seed=1", "local-asked"}.run()
-	if !passed || !strings.Contains(out, "not tested: dependence on the clock, because the subtest clock has not run") {
+	if !passed || !strings.Contains(out, "because the subtest fake-clock has not run") {
 		t.Errorf("want a pass that names the subtest:\n%s", out)
 	}
 }
 
 // The clean-up of the second process may remove what the seeds of the first need, so a kept script waits for them.
-func TestKeptScriptOfTheFakeClockIsReplayedLast(t *testing.T) {
+func TestKeptScriptOfTheFakeClockIsReplayed(t *testing.T) {
 	t.Parallel()
 	report := user{t, "TestLeases", "local"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "SEAWORTHY_REPLAY")
 	script, err := os.ReadFile(strings.TrimPrefix(replay.FindString(report), "SEAWORTHY_REPLAY="))
@@ -345,27 +511,24 @@ func TestKeptScriptOfTheFakeClockIsReplayedLast(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	env := []string{"SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK=0", "PACKAGE_DIR=" + pkg}
-	user{t, "TestLeases", "local-kept"}.fails(env, `depends\s+on\s+the\s+clock`, `steps are from \S+expiry.json`, "PASS: TestLeases/seed=1")
-	out, passed := user{t, "TestLeases", "kept"}.run(env...)
-	if !passed || !strings.Contains(out, "expiry.json: on a fake clock") {
-		t.Errorf("want a pass that has replayed the script:\n%s", out)
-	}
-
-	// A test that has not asked for the fake clock may share its fixtures with later tests, so only the first process cleans up.
-	dir := t.TempDir()
-	out, passed = user{t, "TestLeases", "kept-counted"}.run(append(env, "SETUP_DIR="+dir)...)
-	cleanUps, _ := filepath.Glob(filepath.Join(dir, "*"))
-	if !passed || !strings.Contains(out, "expiry.json: on a fake clock") || len(cleanUps) != 1 {
-		t.Errorf("want a pass with one clean-up, but found %q:\n%s", cleanUps, out)
+	for _, second := range []string{"0", "1"} {
+		env := []string{"SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK=" + second, "PACKAGE_DIR=" + pkg}
+		user{t, "TestLeases", "local-kept"}.fails(env, `depends\s+on\s+the\s+clock`, `steps are from \S+expiry.json`)
+		out, passed := user{t, "TestLeases", "kept"}.run(env...)
+		if !passed || !strings.Contains(out, "expiry.json: on a fake clock") {
+			t.Errorf("want a pass that has replayed the script:\n%s", out)
+		}
 	}
 }
 
-func TestCallThatIsStuckOnTheFakeClockPasses(t *testing.T) {
+func TestCallThatIsStuckOnTheFakeClockFails(t *testing.T) {
 	testsize.Slow(t)
 	t.Parallel()
-	out, passed := user{t, "TestLeases", "stuck"}.run("SEAWORTHY_SEEDS=1", "SEAWORTHY_CALL_TIMEOUT=20s")
-	if !passed || !strings.Contains(out, "cannot run on a fake clock: Apply does not end there") {
-		t.Errorf("want a pass that names the call:\n%s", out)
+	for _, mistake := range []string{"stuck", "stuck-asked"} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			user{t, "TestLeases", mistake}.fails([]string{"SEAWORTHY_SEEDS=1", "SEAWORTHY_CALL_TIMEOUT=20s"},
+				"cannot be tested: on the fake clock, Apply has not returned", "three ways out")
+		})
 	}
 }

@@ -44,7 +44,7 @@ func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Ou
 	if small != nil && small.command != "" {
 		text += "repeat a small simulated run that has this failure:\n  " + small.command + "\n"
 	}
-	text += "repeat the whole seed, which violates " + out.Property() + ":\n  " + out.Repeat() + "\n"
+	text += "repeat the whole seed, which violates " + out.Property() + ":\n  " + out.Repeat() + "\n" + globalsAdvice
 	problems := keepDiagnosis(out, text)
 	if small != nil {
 		problems += keepDiagnosis(small.outcome, text)

@@ -15,9 +15,7 @@
 //
 // Module adapter does the same for the state machines of hashicorp/raft and dragonboat.
 //
-// Two checks run only on request. If commands can compare something with time.Now, as in an expiry, set Spec.FakeClock,
-// which replays them decades later in a second process. If the state machine has files, give its Spec to [PowerLoss] too,
-// which finds a missing fsync.
+// If the state machine has files, give its Spec to [PowerLoss] too, which finds a missing fsync.
 //
 // For full control, implement [sim.Workload], which supplies your state machine, a generator of client operations, and
 // a model of the correct replies:
@@ -50,7 +48,7 @@
 //	SEAWORTHY_TRACE         1 prints the trace of a single run
 //	SEAWORTHY_FATE          1 finds the decision at which a single run's failure became likely
 //	SEAWORTHY_CALL_TIMEOUT  how long a call into your code may take before it counts as stuck; the default is 5s
-//	SEAWORTHY_FAKE_CLOCK    1 sets Spec.FakeClock in every test
+//	SEAWORTHY_FAKE_CLOCK    1 sets Spec.FakeClock, which moves the fake clock to a second process, in every test
 //
 // # Other ways to test
 //

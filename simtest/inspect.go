@@ -62,7 +62,7 @@ func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *campaign.Single
 		single.Command = s.replayCommand(name)
 	case !isSet(envTrace) && !isSet(envFate):
 		return nil
-	case s.seeds.n > 1:
+	case s.seeds.n > 1 || len(s.named) > 1:
 		t.Fatalf("%s and %s need a single run: set %s, or name a seed, as in -run '%s/seed=1'",
 			envTrace, envFate, envReplay, s.test)
 	default:

@@ -41,7 +41,7 @@ type Spec[M any] struct {
 	// unless your program deletes the files before each start. It needs Open. A replica.Persistent and an on-disk state
 	// machine of dragonboat resume from their files in any case.
 	Restart Restart
-	// Close releases a state machine. The default is its Close method, if it has one.
+	// Close releases a state machine, and must end its goroutines. The default is its Close method, if it has one.
 	Close func(M)
 
 	// Command returns a random command. It must depend only on r, and must return only commands that the state machine
@@ -77,11 +77,11 @@ type Spec[M any] struct {
 	// commands. A restored state is then compared only after those commands have been replayed on it.
 	FuzzySnapshots bool
 
-	// FakeClock also looks for comparisons with time.Now, as in an expiry, by replaying commands decades later on a fake
-	// clock. Set it if the code that applies commands can reach the clock. It starts a second process of the test binary
-	// while the first is still running. That process repeats TestMain, the test and its parents up to this call, and then
-	// their deferred calls and clean-up, so those must not disturb the first process or wait for it.
-	// SEAWORTHY_FAKE_CLOCK=1 sets it for every Spec. It has no effect with -short.
+	// FakeClock moves the test on a fake clock to a second process. Set it if a goroutine outlives the state machine, or if
+	// the state machine shares channels or timers with the rest of its process, which then crashes on a fake clock. The
+	// second process runs the test binary while the first is still running. It repeats TestMain, the test and its parents up
+	// to this call, and then their deferred calls and clean-up, so those must not disturb the first process or wait for it.
+	// SEAWORTHY_FAKE_CLOCK=1 sets it for every Spec.
 	FakeClock bool
 
 	// Model, if not nil, specifies the correct replies. Without it, replies only have to be the same on all replicas.
@@ -92,8 +92,9 @@ type Spec[M any] struct {
 	// Describe, if not nil, formats a command or a query for reports. The default quotes the bytes.
 	Describe func(input []byte) string
 
-	// AcceptRisks lists subtests of [PowerLoss] that the state machine is known to fail, such as "posix" for one on Badger.
-	// PowerLoss skips them, and names them in its log. The other tests ignore this field.
+	// AcceptRisks lists checks to leave out, which the test's log then names. Those of [Machine] are "fake-clock" for the
+	// whole test on a fake clock, "time-zone" for its change of the local zone, and "host-name". Those of [PowerLoss] are its
+	// subtests, such as "posix" for a state machine on Badger.
 	AcceptRisks []string
 
 	// Operations is the number of commands and queries in the longest runs. Zero means 400.
@@ -114,12 +115,16 @@ type Exchange = struct{ Command, Reply []byte }
 //
 // Seeds are parallel subtests, as in [Seeds], so they run after the test function has returned: release what they need
 // with t.Cleanup, not defer. Unless their number is set, the first eight always run, and no others are started after six
-// seconds. There are three more kinds of subtest: "clock" applies commands at two different times, "script=NAME" replays
-// each failure that has been copied to testdata/simtest/TESTNAME/NAME.json, and "short-logs" tries more short logs for up
-// to six seconds if the Spec has Open.
+// seconds. There are more kinds of subtest:
 //
-// The subtest "clock" finds a reading of time.Now that is stored or returned. A reading that is only compared is found only
-// with Spec.FakeClock, after all subtests have passed.
+//   - "script=NAME" replays each failure that has been copied to testdata/simtest/TESTNAME/NAME.json.
+//   - "short-logs" tries more short logs for up to six seconds, if the Spec has Open.
+//   - "clock" applies commands in two different seconds, and so finds a reading of time.Now that is stored or returned.
+//   - "fake-clock" replays commands decades later and in other time zones, and so finds a reading that is only compared,
+//     and dependence on the local zone. It cannot run if a goroutine outlives the state machine; see Spec.FakeClock.
+//   - "host-name" looks for the result of os.Hostname in states and replies.
+//
+// The last two report after all other subtests have passed. -short omits the last four.
 func Machine[M StateMachine](t *testing.T, spec Spec[M]) {
 	t.Helper()
 	Adapted(t, spec, Adapter[M]{Wrap: func(m M) StateMachine { return m }})
@@ -194,6 +199,8 @@ func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *mach
 		operations: spec.Operations,
 		times:      defaultTimes,
 		fakeClock:  spec.FakeClock || os.Getenv(envFakeClock) == "1",
+		accepted:   spec.AcceptRisks,
+		offspring:  newOffspring(),
 	}
 	m.describe = m.subject.Text
 	m.sizeAdvice = m.subject.SizeAdvice
@@ -202,7 +209,9 @@ func newMachineTest[M any](t testing.TB, spec Spec[M], adapter Adapter[M]) *mach
 	}
 
 	var failure *calls.Failure
-	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { failure = m.subject.IgnoreLocal(dog) })
+	m.watch(t, "a new state machine", func(dog *watchdog.Dog) {
+		m.offspring.track(func() { failure = m.subject.IgnoreLocal(dog) })
+	})
 	if failure != nil {
 		t.Fatal(failure)
 	}

@@ -1,119 +1,178 @@
 package simtest
 
 import (
-	"context"
-	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
-	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
-// A state machine may crash or block the process in which it runs on a fake clock. So the test binary is started again, as
-// a worker that runs the same test function up to the same call of Machine, and does only that. The worker repeats the test's
-// set-up and clean-up, which may delete the files of the first process or wait for its locks. Only the user can know whether
-// that is safe, so a worker starts only on request.
+// The fake clock is that of a synctest bubble. The runtime ends the process if a channel or a timer of a bubble is used outside
+// it, as when t.Cleanup stops a worker that the constructor has started on the fake clock. So the test first applies the same
+// commands on the real clock, and refuses a state machine that leaves a goroutine behind. Goroutines that were there before do
+// not stop it, because most never meet the state machine.
+//
+// A bubble cannot start in a clean-up function, so the test runs before the seeds. Its verdict waits until they have passed,
+// because any other bug may look like an obstacle, or like a dependence on the clock.
 
-const (
-	// envFakeClock has the effect of Spec.FakeClock on every test.
-	envFakeClock = "SEAWORTHY_FAKE_CLOCK"
-	// envClockWorker names the directory in which a worker finds its request, and leaves its verdict.
-	envClockWorker = "SEAWORTHY_CLOCK_WORKER"
-	requestName    = "request.json"
-	verdictName    = "verdict.json"
-	// workerTime bounds a worker, including the set-up and clean-up of the user's test.
-	workerTime = 30 * time.Second
-	// workerDone is the exit code of a worker that skips the clean-up. With zero, the race detector would wait for a second.
-	workerDone = 3
-)
+// warnOfCrash says beforehand what a crash cannot say. The test's own log would be lost with the process.
+var warnOfCrash = sync.OnceFunc(func() {
+	fmt.Fprintln(os.Stderr, `simtest: using a fake clock; after a fatal error that mentions "synctest", set Spec.FakeClock`)
+})
 
-// A worker starts as this process did, because the test's set-up runs again in it.
-var (
-	startEnvironment = os.Environ()
-	startDir, _      = os.Getwd() // If it is unknown, the worker inherits the current one.
-)
-
-// A clockRequest tells a worker what to do.
-type clockRequest struct {
-	Test string
-	Call int // see machineTest.call
-
-	// One of these is set.
-	Logs   int          // the number of random logs
-	Log    []core.Entry // the log of a simulation
-	Script *calls.Script
-}
-
-// machineCalls counts the calls of Machine by each running test.
-var machineCalls = struct {
-	sync.Mutex
-	byTest map[*testing.T]int
-}{byTest: map[*testing.T]int{}}
-
-func countCall(t *testing.T) int {
-	machineCalls.Lock()
-	defer machineCalls.Unlock()
-	t.Cleanup(func() {
-		machineCalls.Lock()
-		defer machineCalls.Unlock()
-		delete(machineCalls.byTest, t)
-	})
-	machineCalls.byTest[t]++
-	return machineCalls.byTest[t]
-}
-
-// finish ends a test after all its subtests. The fake clock comes last, when no state machine is open, no subtest needs what
-// the worker's clean-up may remove, and no other bug can be taken for a dependence on the clock.
-func (m *machineTest) finish(t *testing.T) {
-	verified := m.subject.Coverage()
-	if m.subject.Concurrent && runtime.GOMAXPROCS(0) == 1 {
-		verified += "\ncalls have hardly overlapped, because GOMAXPROCS is 1"
+// runFakeClock runs the subtest "fake-clock". Call it before anything else starts goroutines of the state machine.
+func (m *machineTest) runFakeClock(t *testing.T) {
+	if testing.Short() || slices.Contains(m.accepted, calls.RiskFakeClock) {
+		return
 	}
+	t.Run(calls.RiskFakeClock, func(t *testing.T) { m.clockVerdict = m.startFakeClock(t, m.clockInput(t)) })
+}
+
+// clockInput returns the commands for the subtest "fake-clock".
+func (m *machineTest) clockInput(t *testing.T) (in calls.ClockInput) {
+	if m.subject.Command == nil {
+		m.watch(t, "the log for the fake clock", func(dog *watchdog.Dog) {
+			m.offspring.track(func() { in = calls.Shifted(m.simulatedLog(dog, 2)) })
+		})
+		return in
+	}
+
+	// One log costs a small part of a seed. Three cover all gaps between commands, and six do so in both time zones.
+	const logsMin, logsMax, logsOnDiskMax = 3, 12, 6
+	most := uint64(logsMax)
+	if m.subject.Files {
+		most = logsOnDiskMax
+	}
+	return calls.ClockInput{Logs: int(min(max(m.seeds.n, logsMin), most))}
+}
+
+// startFakeClock does what must be done in a running test, and returns a function that completes the verdict. That function
+// starts the second process, if the user has asked for one, and may fail its test with the report of another kind of bug.
+func (m *machineTest) startFakeClock(t *testing.T, in calls.ClockInput) func(*testing.T) calls.ClockVerdict {
+	if m.fakeClock {
+		return func(t *testing.T) calls.ClockVerdict { return m.askWorker(t, in) }
+	}
+
+	defer takeProcess()()
+	test := calls.NewClockTest(t, m.subject, inputSource)
+	defer test.Close()
+
+	in, failed := m.rehearse(t, test, in)
+	if failed != nil {
+		return func(t *testing.T) calls.ClockVerdict {
+			m.tryScripts(t, rehearsal, func(dog *watchdog.Dog) *calls.Run {
+				return calls.Play(m.subject, dog, *failed, calls.Tries)
+			})
+			return calls.ClockVerdict{Obstacle: "its commands have failed once on the real clock, but not again"}
+		}
+	}
+
+	var verdict calls.ClockVerdict
+	if survivor := m.offspring.survivor(); survivor != "" {
+		verdict.Obstacle = "a goroutine outlives the state machine, and might crash this process on a fake clock:\n  " + survivor
+		return func(*testing.T) calls.ClockVerdict { return verdict }
+	}
+
+	warnOfCrash()
+	verdict, stuck := m.runOnFakeClock(test, in, m.callTimeout)
+	if stuck { // The call may hold a lock that the seeds need.
+		m.stalled.Store(true)
+		m.failOnFakeClock(t, verdict, "")
+	}
+	return func(*testing.T) calls.ClockVerdict { return verdict }
+}
+
+const rehearsal = "the rehearsal for the fake clock"
+
+// rehearse calls test.Rehearse, and ends t if a call is stuck.
+func (m *machineTest) rehearse(t *testing.T, test *calls.ClockTest, in calls.ClockInput) (rehearsed calls.ClockInput, failed *calls.Script) {
+	returned := false
+	defer func() {
+		if !returned && t.Failed() {
+			fmt.Fprintf(t.Output(), "log time counts from 1970 in this subtest; if only that is to blame, add %q to Spec.AcceptRisks\n",
+				calls.RiskFakeClock)
+		}
+	}()
+
+	m.watchAlone(t, rehearsal, func(dog *watchdog.Dog) {
+		m.offspring.track(func() { rehearsed, failed = test.Rehearse(dog, in) })
+	})
+	returned = true
+	return rehearsed, failed
+}
+
+// runOnFakeClock runs test in this process. If a call takes longer than limit, it abandons the test.
+func (m *machineTest) runOnFakeClock(test *calls.ClockTest, in calls.ClockInput, limit time.Duration) (v calls.ClockVerdict, stuck bool) {
+	if slices.Contains(m.accepted, calls.RiskTimeZone) {
+		test.KeepZone("Spec.AcceptRisks accepts the risk")
+	} else if other := otherGoroutine(); other != "" {
+		test.KeepZone("another goroutine may use it: " + other + "; end that first, or run this test alone")
+	}
+
+	verdicts := make(chan calls.ClockVerdict, 1)
+	stall := watchdog.Watch(limit, func(dog *watchdog.Dog) { verdicts <- test.Run(dog, in) })
+	if stall == nil {
+		return <-verdicts, false
+	}
+	call := "a call"
+	if n := len(stall.Calls); n > 0 {
+		call = stall.Calls[n-1].Method
+	}
+	return calls.ClockVerdict{Obstacle: fmt.Sprintf("on the fake clock, %s has not returned after %v", call, stall.After)}, true
+}
+
+// concludeFakeClock reports on the fake clock after all subtests, and returns the lines for the log of a pass. A second process
+// starts only now, when no subtest needs what its clean-up may remove.
+func (m *machineTest) concludeFakeClock(t *testing.T) string {
+	const untested = "not tested: comparisons with time.Now and dependence on the local time zone, because "
 	for _, kept := range m.clockScripts {
 		m.replayOnFakeClock(t, kept.name, kept.script)
 	}
 
 	switch {
-	case m.clockRequest == nil: // The user has left the subtest out, with -short, -run or -skip.
-		verified += "\nnot tested: dependence on the clock, because the subtest clock has not run"
-	case !m.fakeClock:
-		verified += "\nnot tested: comparisons with time.Now, as in an expiry; to test them in a second process, set " +
-			"Spec.FakeClock or " + envFakeClock + "=1"
-	case !t.Failed() && !m.stalled.Load():
-		verdict := m.askWorker(t, *m.clockRequest)
-		if verdict.Report != "" {
-			fail(t, verdict.Report+"\n"+m.replayAdvice(verdict.Script, artifacts(t)))
-		}
-		verified += "\n" + verdict.Note
+	case slices.Contains(m.accepted, calls.RiskFakeClock):
+		return untested + "Spec.AcceptRisks accepts the risk"
+	case m.clockVerdict == nil: // The user has left it out, with -short, -run or -skip.
+		return untested + "the subtest fake-clock has not run"
+	case t.Failed() || m.stalled.Load():
+		return untested + "the test has failed"
 	}
-	m.conclude(t, evidence{verified: verified, vacuous: m.subject.Vacuous()})
+
+	verdict := m.clockVerdict(t)
+	switch {
+	case t.Failed():
+	case verdict.Report != "":
+		m.failOnFakeClock(t, verdict, m.replayAdvice(verdict.Script, artifacts(t)))
+	case verdict.Obstacle != "":
+		m.failOnFakeClock(t, verdict, "")
+	}
+	return verdict.Note
 }
 
-// planFakeClock tells finish what to run if the user has asked for the fake clock. log is needed only if the Spec has no
-// generator of commands.
-func (m *machineTest) planFakeClock(log []core.Entry) {
-	// One log costs a small part of a seed. Three cover all gaps between commands.
-	const logsMin, logsMax, logsOnDiskMax = 3, 24, 6
-	most := uint64(logsMax)
-	if m.subject.Files {
-		most = logsOnDiskMax
+// failOnFakeClock fails the test with the obstacle of a verdict, or with its report and the origin of its steps.
+func (m *machineTest) failOnFakeClock(t *testing.T, verdict calls.ClockVerdict, origin string) {
+	m.failed.Store(true)
+	if verdict.Obstacle == "" {
+		fail(t, verdict.Report+"\n"+origin)
+		return
 	}
-	m.clockRequest = &clockRequest{Logs: int(min(max(m.seeds.n/2, logsMin), most, m.seeds.n))}
-	if m.subject.Command == nil {
-		m.clockRequest = &clockRequest{Log: log}
+
+	process := "Set Spec.FakeClock or " + envFakeClock + "=1, to use a second process. That repeats the test's set-up and clean-up."
+	if m.fakeClock {
+		process = "Make the test's set-up work in a second process, or do without one: unset Spec.FakeClock and " + envFakeClock + "."
 	}
+	fail(t, fmt.Sprintf(`comparisons with time.Now cannot be tested: %s
+there are three ways out:
+  - End all goroutines of the state machine in its Close method, or in Spec.Close. t.Cleanup comes too late.
+  - %s
+  - Accept the risk that commands depend on the clock or on the time zone:
+      AcceptRisks: %#v,
+%s`, verdict.Obstacle, process, append(slices.Clip(m.accepted), calls.RiskFakeClock), origin))
 }
 
 // A clockScript is a script that needs a fake clock, with the name of its file.
@@ -122,145 +181,21 @@ type clockScript struct {
 	script calls.Script
 }
 
-// replayOnFakeClock is replay for a script that needs a fake clock. Whoever keeps or names such a script has asked for a worker.
-func (m *machineTest) replayOnFakeClock(t testing.TB, name string, s calls.Script) {
+// replayOnFakeClock is replay for a script that needs a fake clock.
+func (m *machineTest) replayOnFakeClock(t *testing.T, name string, s calls.Script) {
 	t.Helper()
-	verdict := m.askWorker(t, clockRequest{Script: &s})
-	if verdict.Report == "" {
+	if slices.Contains(m.accepted, calls.RiskFakeClock) {
+		t.Logf("%s is not replayed, because Spec.AcceptRisks has %q", name, calls.RiskFakeClock)
+		return
+	}
+
+	failedBefore := t.Failed()
+	verdict := m.startFakeClock(t, calls.ClockInput{Log: s.Log})(t)
+	switch {
+	case t.Failed() && !failedBefore: // The failure has been reported.
+	case verdict.Note != "":
 		t.Logf("%s: %s", name, verdict.Note)
-		return
+	default:
+		m.failOnFakeClock(t, verdict, "these steps are from "+name)
 	}
-	m.failed.Store(true)
-	fail(t, verdict.Report+"\nthese steps are from "+name)
-}
-
-// askWorker runs a worker, and returns its verdict. If there is none, the verdict is a note that says why.
-func (m *machineTest) askWorker(t testing.TB, request clockRequest) (verdict calls.ClockVerdict) {
-	if os.Getenv(envClockWorker) != "" { // A fuzz test replays its scripts in a worker too.
-		return calls.NoFakeClock("this is the second process")
-	}
-	dir, err := os.MkdirTemp("", "simtest-")
-	if err != nil {
-		return calls.NoFakeClock(err.Error())
-	}
-	defer os.RemoveAll(dir)
-	request.Test = m.test
-	request.Call = m.call
-	err = writeJSON(filepath.Join(dir, requestName), request)
-	if err != nil {
-		return calls.NoFakeClock(err.Error())
-	}
-
-	limit := workerTime
-	if test, ok := t.(*testing.T); ok {
-		if end, ok := test.Deadline(); ok {
-			limit = min(limit, time.Until(end)/2)
-		}
-	}
-	ending := runWorker(m.test, dir, limit)
-	err = readJSON(filepath.Join(dir, verdictName), &verdict)
-	if err != nil {
-		return calls.NoFakeClock("a second process of the test " + ending)
-	}
-	return verdict
-}
-
-var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic): .{0,200}`)
-
-// runWorker runs a worker for a test, and says how it has ended if that was without a verdict.
-func runWorker(test, dir string, limit time.Duration) (ending string) {
-	self, err := os.Executable()
-	if err != nil {
-		return "cannot be started: " + err.Error()
-	}
-	output, err := os.Create(filepath.Join(dir, "output")) // A pipe would stay open in any process that the worker leaves.
-	if err != nil {
-		return "cannot be started: " + err.Error()
-	}
-	defer output.Close()
-
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, self, workerArguments(test)...)
-	cmd.Dir = startDir
-	cmd.Stderr = output
-	cmd.Env = append(slices.Clip(startEnvironment), envClockWorker+"="+dir, "TMPDIR="+dir, "GOTMPDIR="+dir, "TMP="+dir)
-	err = runAndEndChildren(cmd)
-
-	text, _ := os.ReadFile(output.Name()) // It only improves the note.
-	switch crash := crashLine.Find(text); {
-	case ctx.Err() != nil:
-		return fmt.Sprintf("has not finished within %v", limit.Round(time.Second))
-	case crash != nil:
-		return "has crashed with " + string(crash)
-	case err != nil:
-		return "has failed: " + err.Error()
-	}
-	return "has not reached this call"
-}
-
-// workerArguments select a test, but none of its subtests, and repeat the user's own flags.
-func workerArguments(test string) []string {
-	arguments := []string{"-test.run=" + exactPattern(test) + "/^$", "-test.timeout=" + (2 * workerTime).String()}
-	flag.Visit(func(f *flag.Flag) {
-		if f.Name == "test.short" || !strings.HasPrefix(f.Name, "test.") {
-			arguments = append(arguments, "-"+f.Name+"="+f.Value.String())
-		}
-	})
-	return slices.Concat(arguments, []string{"--"}, flag.Args())
-}
-
-// work is all that Machine does in a worker. It returns only if the request is for another call. Otherwise it ends the
-// test, whose deferred calls and clean-up then undo its set-up, or the process if only a script has asked for the fake clock.
-func (m *machineTest) work(t *testing.T, dir string) {
-	var request clockRequest
-	err := readJSON(filepath.Join(dir, requestName), &request)
-	if err != nil || request.Test != m.test || request.Call != m.call {
-		return
-	}
-
-	runtime.GOMAXPROCS(1) // The goroutines take turns, so more threads would only spin.
-	verdicts := make(chan calls.ClockVerdict, 1)
-	stall := watchdog.Watch(m.callTimeout/2, func(dog *watchdog.Dog) {
-		test := calls.NewClockTest(t, m.subject, dog)
-		switch {
-		case request.Script != nil:
-			verdicts <- test.Replay(*request.Script)
-		case request.Logs > 0:
-			verdicts <- test.Search(request.Logs, inputSource)
-		default:
-			verdicts <- test.Shift(request.Log)
-		}
-	})
-
-	verdict := calls.NoFakeClock("it is stuck there")
-	if stall == nil {
-		verdict = <-verdicts
-	} else if n := len(stall.Calls); n > 0 {
-		verdict = calls.NoFakeClock(stall.Calls[n-1].Method + " does not end there")
-	}
-	_ = writeJSON(filepath.Join(dir, verdictName), verdict) // The first process notices a missing verdict.
-
-	if !m.fakeClock {
-		// The test does not expect a second process. Its clean-up, or that of TestMain, might remove a fixture that other tests
-		// of the first process still need.
-		os.Exit(workerDone)
-	}
-	t.SkipNow()
-}
-
-func writeJSON[T any](name string, value T) error {
-	text, err := json.Marshal(value)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(name, text, 0o600)
-}
-
-func readJSON[T any](name string, value *T) error {
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, value)
 }

@@ -49,7 +49,9 @@ func (s *Spec[M]) makeConcurrent(subject *calls.Subject, onDisk bool) {
 func (m *machineTest) runThemes(t *testing.T) {
 	t.Helper()
 	testseeds.SkipDuringReplay(t) // this test leaves only scripts
+	m.runFakeClock(t)
 	m.replayKept(t)
+	m.runHostName(t)
 
 	// Short reads let the later themes interrupt a restore at any byte, unless the user has skipped them.
 	shortReads := false
@@ -65,7 +67,6 @@ func (m *machineTest) runThemes(t *testing.T) {
 	}
 	if !t.Failed() && !testing.Short() {
 		t.Run("clock", func(t *testing.T) {
-			m.planFakeClock(nil)
 			m.tryScripts(t, "the test of clocks", func(dog *watchdog.Dog) *calls.Run {
 				return calls.TryLater(m.subject, dog, rand.New(rand.NewPCG(1, 1)))
 			})

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
@@ -76,12 +75,5 @@ func (m *machineTest) mishapLog(dog *watchdog.Dog) []core.Entry {
 	if m.subject.Command != nil {
 		return calls.RandomLog(m.subject, dog, rand.New(rand.NewPCG(m.seeds.first, 1)), entries, gap)
 	}
-
-	all := &workloads{test: m, dog: dog}
-	defer all.close()
-	sim.Run(m.options(3, all)) // shortScenario gives this seed the fewest operations.
-	if len(all.list) == 0 {
-		return nil
-	}
-	return all.list[0].run.Script().Log
+	return m.simulatedLog(dog, 3) // shortScenario gives this seed the fewest operations.
 }

@@ -93,7 +93,6 @@ func TestFirstEightSeedsAlwaysRun(t *testing.T) {
 // Each short log opens several state machines, so their number shows how many logs a test has tried.
 func TestFilesGetAsManyShortLogsIfTheyFitTheTime(t *testing.T) {
 	t.Setenv("SEAWORTHY_SEEDS", "2")
-	t.Setenv(envFakeClock, "0")
 	if testing.Short() {
 		t.Skip("-short leaves the further short logs out")
 	}
@@ -102,6 +101,7 @@ func TestFilesGetAsManyShortLogsIfTheyFitTheTime(t *testing.T) {
 		opened := func(run string, files bool, limit time.Duration) float64 {
 			var count atomic.Int64
 			spec := totalSpec()
+			spec.AcceptRisks = machineRisks // Those checks open state machines too.
 			spec.New = func() *total {
 				count.Add(1)
 				return &total{}

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -59,10 +61,14 @@ type machineTest struct {
 	failed   atomic.Bool
 	returned atomic.Bool // Machine has returned, so what runs now comes after the test function's deferred calls
 
-	call         int           // 1 for the test's first call of Machine, 2 for the second, and so on
-	fakeClock    bool          // the user has asked for the fake clock
-	clockRequest *clockRequest // set if the subtest "clock" has run
-	clockScripts []clockScript // the kept scripts that wait for finish
+	call      int      // 1 for the test's first call of Machine, 2 for the second, and so on
+	accepted  []string // Spec.AcceptRisks
+	fakeClock bool     // the user has asked for a second process
+	offspring offspring
+	// These wait for finish.
+	clockVerdict func(*testing.T) calls.ClockVerdict // nil unless the subtest "fake-clock" has run
+	clockScripts []clockScript                       // the kept scripts that need a second process
+	hostName     hostNameResult
 }
 
 func (m *machineTest) run(t *testing.T) {
@@ -87,14 +93,28 @@ func (m *machineTest) run(t *testing.T) {
 		return
 	}
 
+	m.runFakeClock(t)
 	m.replayKept(t)
 	t.Cleanup(func() { m.finish(t) })
+	m.runHostName(t)
 	m.runMishaps(t)
 	m.runShortLogs(t)
 	m.runSeeds(t, m.seed)
 	if !testing.Short() {
 		t.Run("clock", m.clock)
 	}
+}
+
+// finish ends a test after all its subtests.
+func (m *machineTest) finish(t *testing.T) {
+	verified := m.subject.Coverage()
+	if m.subject.Concurrent && runtime.GOMAXPROCS(0) == 1 {
+		verified += "\ncalls have hardly overlapped, because GOMAXPROCS is 1"
+	}
+	verified += "\n" + m.concludeFakeClock(t)
+	verified += "\n" + m.concludeHostName(t)
+	verified += "\nnot tested: dependence on environment variables, which were not varied"
+	m.conclude(t, evidence{verified: verified, vacuous: m.subject.Vacuous()})
 }
 
 // runSeeds calls body in a parallel subtest for each seed that fits the time.
@@ -110,7 +130,7 @@ func (m *machineTest) runSeeds(t *testing.T, body func(t *testing.T, seed uint64
 	end := sync.OnceValue(func() time.Time { return time.Now().Add(m.times.seeds) })
 	m.each(t, func(t *testing.T, seed uint64) {
 		timeIsUp := time.Until(end()) <= 0
-		if limited && timeIsUp && seed-m.seeds.first >= seedsMin {
+		if limited && timeIsUp && seed-m.seeds.first >= seedsMin && !slices.Contains(m.named, seed) {
 			late.Add(1)
 			t.SkipNow() // logSeedsLeft gives the reason once.
 		}
@@ -130,9 +150,9 @@ func (m *machineTest) logSeedsLeft(t *testing.T, ran uint64) {
 func (m *machineTest) replayKept(t *testing.T) {
 	for _, name := range m.keptScripts() {
 		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) {
-			if s, _ := readScript(t, name); s.NeedsFakeClock() {
+			if s, _ := readScript(t, name); s.NeedsFakeClock() && m.fakeClock {
 				m.clockScripts = append(m.clockScripts, clockScript{name, s})
-				t.Skip("it needs the fake clock, and is replayed after all subtests")
+				t.Skip("it needs the second process, and is replayed after all subtests")
 			}
 			m.replay(t, name, false)
 		})
@@ -212,6 +232,7 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 		t.SkipNow()
 	}
 	dir, text := artifacts(t), ""
+	command := testCommand(m.pkg, t.Name()) // The name has a suffix if the test calls Machine twice.
 	ctx, cancel := halfOfTimeLeft(t)
 	defer cancel()
 	var out *campaign.Outcome
@@ -224,12 +245,12 @@ func (m *machineTest) seed(t *testing.T, seed uint64) {
 		if (failed == nil && !out.Failed()) || m.failed.Swap(true) {
 			return
 		}
-		out.Command = m.seedCommand(seed)
+		out.Command = command
 		if dir != "" && out.Verdict != sim.Misuse.String() {
 			campaign.WriteArtifacts(out, run(), output.RunDir(filepath.Join(dir, campaign.SeedFolder(seed))))
 		}
 		if failed != nil {
-			text = m.report(failed, out.Folder) + "repeat the whole seed:\n  " + out.Command
+			text = m.report(failed, out.Folder) + "repeat the whole seed:\n  " + out.Command + "\n" + globalsAdvice
 			text += keepDiagnosis(out, text)
 		} else {
 			text = failureText(out)
@@ -253,18 +274,12 @@ func (m *machineTest) clock(t *testing.T) {
 	dir, text := artifacts(t), ""
 	m.watch(t, "the test of clocks", func(dog *watchdog.Dog) {
 		const commands, gap = 100, 100
-		all := &workloads{test: m, dog: dog}
-		defer all.close()
 		var log []core.Entry
 		if m.subject.Command != nil {
 			log = calls.RandomLog(m.subject, dog, rand.New(rand.NewPCG(1, 1)), commands, gap)
 		} else {
-			sim.Run(m.options(2, all))
-			if len(all.list) > 0 {
-				log = all.list[0].run.Script().Log
-			}
+			log = m.simulatedLog(dog, 2)
 		}
-		m.planFakeClock(log)
 		if failed := calls.Play(m.subject, dog, calls.Later(log), 1); failed != nil && !m.failed.Swap(true) {
 			text = m.report(failed, dir)
 		}
@@ -272,6 +287,17 @@ func (m *machineTest) clock(t *testing.T) {
 	if text != "" {
 		fail(t, text)
 	}
+}
+
+// simulatedLog returns the log of a seed's cluster, for a Spec that has no generator of commands.
+func (m *machineTest) simulatedLog(dog *watchdog.Dog, seed uint64) []core.Entry {
+	all := &workloads{test: m, dog: dog}
+	defer all.close()
+	sim.Run(m.options(seed, all))
+	if len(all.list) == 0 {
+		return nil
+	}
+	return all.list[0].run.Script().Log
 }
 
 // cleanupAdvice is for a constructor that fails only after Machine has returned. newMachineTest has seen it work.
@@ -300,8 +326,11 @@ func (m *machineTest) replayAdvice(s calls.Script, dir string) string {
 	if err != nil {
 		return "these steps could not be written: " + err.Error() + "\n"
 	}
-	return "repeat these steps, or copy the file to " + m.keptDir() + " to keep them as a test:\n  " +
-		m.replayCommand(name) + "\n"
+	command := m.replayCommand(name)
+	if s.NeedsFakeClock() && os.Getenv(envFakeClock) == "1" {
+		command = envFakeClock + "=1 " + command
+	}
+	return "repeat these steps, or copy the file to " + m.keptDir() + " to keep them as a test:\n  " + command + "\n"
 }
 
 func (m *machineTest) write(s calls.Script, dir string) (name string, err error) {
@@ -371,7 +400,11 @@ func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
 		t.Fatalf("a script has no cluster to trace or analyze; use %s and %s with the command that repeats the whole seed",
 			envTrace, envFate)
 	case s.NeedsFakeClock():
-		m.replayOnFakeClock(t, name, s)
+		test, ok := t.(*testing.T)
+		if !ok {
+			t.Fatalf("%s needs a fake clock, which a fuzz test lacks; move it to the directory of a test that calls Machine", name)
+		}
+		m.replayOnFakeClock(test, name, s)
 		return
 	}
 

@@ -23,10 +23,5 @@ func TestMain(m *testing.M) {
 	if os.Getenv(envCallTimeout) == "" {
 		os.Setenv(envCallTimeout, "10m")
 	}
-
-	// A second process may repeat this function, so all correct state machines here also show that the fake clock passes them.
-	if os.Getenv(envFakeClock) == "" {
-		os.Setenv(envFakeClock, "1")
-	}
 	m.Run()
 }

@@ -151,8 +151,8 @@ func (m *machineTest) runPowerLoss(t *testing.T, cpu time.Duration, accepted []s
 		t.Error("no command changed any state that the test can see, so nothing was compared. Check that the commands are " +
 			"valid, and set Spec.State or Spec.Query to read the state from the files")
 	}
-	if len(accepted) > 0 {
-		t.Logf("not tested, because Spec.AcceptRisks accepts the risk: %s", strings.Join(accepted, ", "))
+	if skipped := slices.DeleteFunc(slices.Clone(accepted), isMachineRisk); len(skipped) > 0 {
+		t.Logf("not tested, because Spec.AcceptRisks accepts the risk: %s", strings.Join(skipped, ", "))
 	}
 }
 

@@ -5,7 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 )
+
+// machineRisks are the names in Spec.AcceptRisks that concern Machine. One Spec may serve both tests.
+var machineRisks = []string{calls.RiskFakeClock, calls.RiskTimeZone, calls.RiskHostName}
+
+func isMachineRisk(name string) bool { return slices.Contains(machineRisks, name) }
 
 // checkAcceptRisks returns an error if the names are not valid as Spec.AcceptRisks.
 func checkAcceptRisks(names []string) error {
@@ -15,8 +22,9 @@ func checkAcceptRisks(names []string) error {
 	}
 
 	for _, name := range names {
-		if !slices.Contains(subtests, name) {
-			return fmt.Errorf("simtest: Spec.AcceptRisks has %q, but the subtests of PowerLoss are %s", name, strings.Join(subtests, ", "))
+		if !slices.Contains(subtests, name) && !isMachineRisk(name) {
+			return fmt.Errorf("simtest: Spec.AcceptRisks has %q, but the subtests of PowerLoss are %s, and the checks of Machine are %s",
+				name, strings.Join(subtests, ", "), strings.Join(machineRisks, ", "))
 		}
 	}
 	isTested := func(subtest string) bool { return !slices.Contains(names, subtest) }

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unsafe"
@@ -39,6 +40,11 @@ func deeper(n int) int {
 	return deeper(n+1) + 1
 }
 
+// deletions counts those of all tables. Only several seeds together exceed deletionsMax.
+var deletions atomic.Int64
+
+const deletionsMax = 5000
+
 // makeMistake misbehaves when a key that exists is deleted.
 func (t *table) makeMistake(verb, key string) {
 	if _, exists := t.values[key]; !exists || verb != "del" {
@@ -51,6 +57,13 @@ func (t *table) makeMistake(verb, key string) {
 		t.node = uint64(time.Now().UnixNano())
 	case "sequence":
 		t.node++
+	case "host":
+		host, _ := os.Hostname()
+		t.values[host] = 1
+	case "global":
+		if deletions.Add(1) > deletionsMax {
+			panic("too many deletions")
+		}
 	case "count":
 		t.values["deleted"]++
 	case "panic":
@@ -124,6 +137,9 @@ func TestMistakenMachine(t *testing.T) {
 		}
 	case "no-command":
 		spec.Command = nil
+	case "second-call":
+		simtest.Machine(t, spec)
+		spec.Invariant = func(*table) error { return errors.New("always") }
 	}
 	simtest.Machine(t, spec)
 }
@@ -186,14 +202,19 @@ type user struct {
 	test, mistake string
 }
 
-// run returns the output of the test, and whether it passed.
-func (u user) run(env ...string) (string, bool) {
+// command returns the command that runs the test.
+func (u user) command(env ...string) *exec.Cmd {
 	// With -v, the lines of parallel seeds would come between those of a report.
 	cmd := exec.CommandContext(u.Context(), os.Args[0], "-test.v", "-test.parallel=1", "-test.run", "^"+u.test+"$")
 	cmd.Env = append(os.Environ(), "MISTAKE="+u.mistake, "SEAWORTHY_SEEDS=5", "SEAWORTHY_BASE=", "SEAWORTHY_ARTIFACTS=",
-		"TMPDIR="+u.TempDir())
+		"SEAWORTHY_FAKE_CLOCK=", "TMPDIR="+u.TempDir())
 	cmd.Env = append(cmd.Env, env...)
-	out, err := cmd.CombinedOutput()
+	return cmd
+}
+
+// run returns the output of the test, and whether it passed.
+func (u user) run(env ...string) (string, bool) {
+	out, err := u.command(env...).CombinedOutput()
 	return string(out), err == nil
 }
 

@@ -233,35 +233,6 @@ func plainRune(r rune) rune {
 	return '_'
 }
 
-// runPattern returns the value of the flag -run.
-func runPattern() string {
-	if f := flag.Lookup("test.run"); f != nil {
-		return f.Value.String()
-	}
-	return ""
-}
-
-var seedElement = regexp.MustCompile(`^\^?\(?seed=(0[xX][0-9a-fA-F]+|[0-9]+)\)?\$?$`)
-
-// seedNamed returns the seed that the -run pattern selects below the given test, as in TestSeeds/seed=42. As a regular
-// expression the pattern also matches seed=420, but users mean the exact seed.
-func seedNamed(pattern, test string) (uint64, bool) {
-	elements := strings.Split(pattern, "/")
-	depth := strings.Count(test, "/") + 1
-	if len(elements) <= depth {
-		return 0, false
-	}
-	m := seedElement.FindStringSubmatch(elements[depth])
-	if m == nil {
-		return 0, false
-	}
-	seed, err := strconv.ParseUint(m[1], 0, 64)
-	if err != nil {
-		return 0, false
-	}
-	return seed, true
-}
-
 // callerPackage returns the package of the test function that is running, however many helpers are in between.
 func callerPackage() string {
 	callers := make([]uintptr, 64)

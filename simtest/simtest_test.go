@@ -170,32 +170,6 @@ func (d memoryDisk) PowerLoss(choose func(n int) int) {
 	d.Memory.PowerLoss(choose(logs+1), choose(hards+1))
 }
 
-// TestSeedNamed: any seed can be asked for, at any depth of subtests.
-func TestSeedNamed(t *testing.T) {
-	tests := []struct {
-		pattern, test string
-		want          uint64
-		ok            bool
-	}{
-		{"TestSeeds/seed=42", "TestSeeds", 42, true},
-		{"^TestSeeds$/^seed=42$", "TestSeeds", 42, true},
-		{"TestSeeds/seed=0x2a", "TestSeeds", 42, true},
-		{"/seed=42", "TestSeeds", 42, true},
-		{"TestX/counter/seed=42", "TestX/counter", 42, true},
-		{"TestX/counter/seed=42", "TestX", 0, false},
-		{"TestSeeds", "TestSeeds", 0, false},
-		{"", "TestSeeds", 0, false},
-		{"TestSeeds/seed=4.", "TestSeeds", 0, false},
-		{"TestSeeds/seed=99999999999999999999", "TestSeeds", 0, false},
-	}
-	for _, tt := range tests {
-		got, ok := seedNamed(tt.pattern, tt.test)
-		if got != tt.want || ok != tt.ok {
-			t.Errorf("seedNamed(%q, %q) = %d, %v; want %d, %v", tt.pattern, tt.test, got, ok, tt.want, tt.ok)
-		}
-	}
-}
-
 func TestCommandOfATest(t *testing.T) {
 	if got, want := packageOf("example.com/m/pkg_test.TestX.func1"), "example.com/m/pkg"; got != want {
 		t.Errorf("package %s, want %s", got, want)

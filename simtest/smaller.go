@@ -36,7 +36,8 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	defer s.shrinks()()
 	failed := sim.Run(run)
 	if shrink.Fingerprint(failed.Verdict.String(), failed.Failure) != out.Fingerprint() {
-		return nil, failureText(out)
+		return nil, failureText(out) + "this seed has not failed in the same way again; look for a global variable, a clock, a " +
+			"random number, a goroutine or the iteration order of a map\n"
 	}
 	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
 	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
@@ -70,6 +71,9 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	}
 	result := &smallRun{outcome: told, again: o.Again(small)}
 	dir, err := smallDir(out.Folder)
+	if err == nil {
+		err = removeScript(dir)
+	}
 	if err != nil {
 		return result, text + "  not written: " + err.Error() + "\n" + wholeSeedText(out)
 	}
@@ -84,6 +88,18 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	return result, text + "repeat this run:\n  " + result.command + "\n" + wholeSeedText(out)
 }
 
+// removeScript removes the script that an earlier failure of the seed has left in dir. A replay of dir would prefer that.
+func removeScript(dir string) error {
+	name := filepath.Join(dir, scriptName)
+	if !isScript(name) {
+		return nil
+	}
+	return os.Remove(name)
+}
+
+// globalsAdvice follows the commands of a report. Only a new process can tell whether they repeat the failure.
+const globalsAdvice = "if a repetition passes, look for a global variable that earlier runs have changed\n"
+
 // violationText returns the violated property and the evidence. It leaves out the seed and the command, which for a
 // shrunk run would repeat a different run.
 func violationText(out *campaign.Outcome) string {
@@ -95,7 +111,7 @@ func violationText(out *campaign.Outcome) string {
 
 // wholeSeedText says how to get at the run that was shrunk.
 func wholeSeedText(out *campaign.Outcome) string {
-	text := "repeat the whole seed:\n  " + out.Repeat() + "\n"
+	text := "repeat the whole seed:\n  " + out.Repeat() + "\n" + globalsAdvice
 	if out.Folder != "" {
 		text += "its trace and report are in " + out.Folder + "\n"
 	}

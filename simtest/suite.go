@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -26,7 +27,8 @@ type suite struct {
 	config      *Config
 	pkg, test   string
 	seeds       seedRange
-	chosen      bool // the user has asked for one particular seed, with -run or the environment
+	named       []uint64 // the seeds that -run names, which may be outside the range
+	chosen      bool     // the user has asked for particular seeds, with -run or the environment
 	callTimeout time.Duration
 	describe    func(input []byte) string
 	sizeAdvice  func(method string) string // may be nil
@@ -52,8 +54,10 @@ func newSuite(t testing.TB, c *Config) *suite {
 		t.Fatal(err)
 	}
 	s.chosen = s.seeds.n == 1 && os.Getenv("SEAWORTHY_BASE") != ""
-	if seed, ok := seedNamed(runPattern(), t.Name()); ok {
-		s.seeds = seedRange{seed, 1}
+	selected := testseeds.Selected(t.Name())
+	s.named = selected.Named
+	if selected.OnlyNamed() {
+		s.seeds = seedRange{s.named[0], 1}
 		s.chosen = true
 	}
 	if text := os.Getenv(envCallTimeout); text != "" {
@@ -71,28 +75,11 @@ func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
 	var begin sync.Once
 	ended := make(chan struct{})
 	t.Cleanup(func() { close(ended) })
-	progress := func() {
-		ticker := time.NewTicker(s.progressInterval)
-		defer ticker.Stop()
-		for start := time.Now(); ; {
-			select {
-			case <-ended:
-				return
-			case <-ticker.C:
-				also := ""
-				if s.shrinking.Load() > 0 {
-					also = "; shrinking a failure"
-				}
-				fmt.Fprintf(s.progress, "simtest: %s: %d of %d seeds done, %d failed, after %v%s\n", s.test,
-					done.Load(), s.seeds.n, failed.Load(), time.Since(start).Round(time.Second), also)
-			}
-		}
-	}
-	for n := range s.seeds.n {
-		seed := s.seeds.first + n
+	seeds := s.allSeeds()
+	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			begin.Do(func() { go progress() })
+			begin.Do(func() { go s.showProgress(len(seeds), &done, &failed, ended) })
 			defer func() {
 				if !t.Skipped() {
 					done.Add(1)
@@ -106,6 +93,38 @@ func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
 	}
 }
 
+// allSeeds returns the seeds of the range, and then the other named ones.
+func (s *suite) allSeeds() (seeds []uint64) {
+	for n := range s.seeds.n {
+		seeds = append(seeds, s.seeds.first+n)
+	}
+	for _, seed := range s.named {
+		if seed-s.seeds.first >= s.seeds.n {
+			seeds = append(seeds, seed)
+		}
+	}
+	return seeds
+}
+
+// showProgress prints the numbers of seeds at intervals, until ended is closed.
+func (s *suite) showProgress(seeds int, done, failed *atomic.Uint64, ended <-chan struct{}) {
+	ticker := time.NewTicker(s.progressInterval)
+	defer ticker.Stop()
+	for start := time.Now(); ; {
+		select {
+		case <-ended:
+			return
+		case <-ticker.C:
+			also := ""
+			if s.shrinking.Load() > 0 {
+				also = "; shrinking a failure"
+			}
+			fmt.Fprintf(s.progress, "simtest: %s: %d of %d seeds done, %d failed, after %v%s\n", s.test,
+				done.Load(), seeds, failed.Load(), time.Since(start).Round(time.Second), also)
+		}
+	}
+}
+
 // shrinks makes the lines of progress say that a failure is being shrunk, until done is called.
 func (s *suite) shrinks() (done func()) {
 	s.shrinking.Add(1)
@@ -115,6 +134,13 @@ func (s *suite) shrinks() (done func()) {
 // watch runs f, which calls the user's code, in another goroutine. If f gets stuck, watch reports where, and ends the
 // subtest t, so f must not use t. what names the run.
 func (s *suite) watch(t testing.TB, what string, f func(*watchdog.Dog)) {
+	t.Helper()
+	defer shareProcess()()
+	s.watchAlone(t, what, f)
+}
+
+// watchAlone is watch for a caller that has called takeProcess.
+func (s *suite) watchAlone(t testing.TB, what string, f func(*watchdog.Dog)) {
 	t.Helper()
 	if s.stalled.Load() {
 		t.Skip("an earlier run is stuck")

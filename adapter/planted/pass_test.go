@@ -24,12 +24,12 @@ func TestFiledTally(t *testing.T) {
 // A concurrent state machine is tested without a cluster, by other code than an FSM.
 func TestPassOfAConcurrentStateMachine(t *testing.T) {
 	for variant, says := range map[string]string{
-		"none":                 "not tested: comparisons with time.Now, as in an expiry",
+		"none":                 "decades later got the same results",
 		"none-with-fake-clock": "decades later got the same results",
 	} {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^TestFiledTally$/^(calls|clock)$")
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^TestFiledTally$/^(calls|fake-clock)$")
 			cmd.Env = append(os.Environ(), "PLANTED_BUG="+variant, "SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK=", "TMPDIR="+t.TempDir())
 			out, err := cmd.CombinedOutput()
 			if err != nil || !strings.Contains(string(out), says) || !strings.Contains(string(out), "not tested: a restart") {

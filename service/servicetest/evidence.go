@@ -2,15 +2,14 @@ package servicetest
 
 import (
 	"cmp"
-	"flag"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
 
@@ -58,7 +57,7 @@ func (c *calls[S]) requireSuccess(t *testing.T) {
 		switch {
 		case t.Failed() || slices.ContainsFunc(c.commands, c.evidence.hasSucceeded):
 		case !c.evidence.drawn.Load(): // The user has asked with -run for other subtests.
-		case isOneRunChosen(c.options.Seeds):
+		case isOneRunChosen(t, c.options.Seeds):
 			t.Log(vacuous)
 		default:
 			t.Error(vacuous)
@@ -66,13 +65,10 @@ func (c *calls[S]) requireSuccess(t *testing.T) {
 	})
 }
 
-// oneRun matches a value of -run that names one seed, or the test of clocks.
-var oneRun = regexp.MustCompile(`/\^?\(?(seed=\d|clock\b)`)
-
-// isOneRunChosen reports whether the user has asked package simtest for one particular run, which need not have
-// evidence. seeds is Options.Seeds.
-func isOneRunChosen(seeds int) bool {
-	if pattern := flag.Lookup("test.run"); pattern != nil && oneRun.MatchString(pattern.Value.String()) {
+// isOneRunChosen reports whether the user has asked package simtest for particular runs, which need not have evidence. seeds
+// is Options.Seeds.
+func isOneRunChosen(t *testing.T, seeds int) bool {
+	if !testseeds.Selected(t.Name()).Matches("seed=1") { // -run names single seeds, or other subtests.
 		return true
 	}
 	oneSeed := cmp.Or(os.Getenv("SEAWORTHY_SEEDS"), strconv.Itoa(seeds)) == "1"

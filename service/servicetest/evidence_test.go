@@ -45,8 +45,13 @@ func TestNoSuccessFails(t *testing.T) {
 	for _, test := range []string{"TestVault", "TestVaultUpgrade"} {
 		fails(t, test, "no generator", "no command has succeeded in any seed")
 
+		out, err := runTests(t, []string{"-test.run", "^" + test + "$/seed|TestOther/seed=1"}, "MISTAKE=no generator")
+		if err == nil {
+			t.Errorf("%s passes beside one seed of another test:\n%s", test, out)
+		}
+
 		// A user who selects a seed or another subtest asks only about that.
-		for subtest, base := range map[string]string{"seed": "3", "^seed=3$": "", "script=x": ""} {
+		for subtest, base := range map[string]string{"seed": "3", "^seed=3$": "", "script=x": "", "host-name": ""} {
 			env := "SEAWORTHY_BASE=" + base
 			out, err := runTests(t, []string{"-test.run", "^" + test + "$/" + subtest}, "MISTAKE=no generator", env)
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/printed"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
@@ -95,6 +96,8 @@ func (j *journal) add(e service.Entry, l line) error {
 		panic("unexpected " + mistake)
 	case mistake == "alias" && j.Current != nil:
 		j.Current.Memo += "!"
+	case mistake == "expiry" && time.Now().Year() > 2070:
+		return errors.New("the journal is closed")
 	case mistake == "marshal":
 		j.Rounded.n++
 	case mistake == "unsafe":
@@ -153,6 +156,24 @@ func TestMistakesAreFound(t *testing.T) {
 		if out := fails(t, "TestJournal", mistake, want); strings.Contains(out, "WriteTo") || strings.Contains(out, "Restore") {
 			t.Errorf("the report names methods that the service does not have:\n%s", out)
 		}
+	}
+}
+
+func TestPrintedCommandsRepeatTheFailure(t *testing.T) {
+	t.Parallel()
+	const pkg = "github.com/seaworthy-raft/seaworthy/service/servicetest"
+	for _, c := range []struct {
+		mistake, subtests, want string
+		commands                int
+	}{
+		{"marshal", "seed", "incomplete snapshot: field Rounded.n", 2},
+		{"expiry", "fake-clock", `depends\s+on\s+the\s+clock`, 1},
+	} {
+		env := append(os.Environ(), "SEAWORTHY_ARTIFACTS=", "SEAWORTHY_SEEDS=", "SEAWORTHY_BASE=", "TMPDIR="+t.TempDir(), "MISTAKE="+c.mistake)
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestJournal$/"+c.subtests)
+		cmd.Env = env
+		report, _ := cmd.CombinedOutput()
+		printed.Repeat(t, string(report), env, pkg, c.commands, c.want)
 	}
 }
 

@@ -49,6 +49,8 @@ type Options[S any] struct {
 	// AcceptTypes lists types that the test would otherwise report, because their JSON drops fields of an argument or a
 	// result, may reveal a masked value, or restores an empty map in the state as nil. The report names the type.
 	AcceptTypes []reflect.Type
+	// AcceptRisks lists checks of [simtest.Machine] to leave out, such as "time-zone"; see simtest.Spec.
+	AcceptRisks []string
 }
 
 // Simulate tests a service under faults, in both simulations.
@@ -93,7 +95,7 @@ func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
 			calls.evidence.drawn.Store(true)
 			return calls.commandOrUpgrade(r, m)
 		},
-		Describe: machine.Describe, Ignore: o.Ignore,
+		Describe: machine.Describe, Ignore: o.Ignore, AcceptRisks: o.AcceptRisks,
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {

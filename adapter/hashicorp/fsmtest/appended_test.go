@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seaworthy-raft/seaworthy/adapter/hashicorp/fsmtest"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/printed"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
@@ -29,6 +30,9 @@ func (s *lease) Apply(l *raft.Log) any {
 		return "held"
 	}
 	s.until = l.AppendedAt.Add(30 * time.Second)
+	if leaseMistake == "local-zone" {
+		return "granted until " + s.until.Local().Format(time.Kitchen)
+	}
 	return "granted"
 }
 
@@ -56,13 +60,13 @@ func (s leaseSnapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 func TestLease(t *testing.T) {
-	fsmtest.Run(t, fsmtest.Spec[*lease]{New: func() *lease { return &lease{} }, Command: add, FakeClock: true,
-		Config: simtest.Config{Seeds: 2}})
+	fsmtest.Run(t, fsmtest.Spec[*lease]{New: func() *lease { return &lease{} }, Command: add, Config: simtest.Config{Seeds: 2}})
 }
 
 func TestMistakesWithAppendedAt(t *testing.T) {
 	for mistake, want := range map[string]string{
 		"local-clock":  `(?s)nondeterministic Apply: the reply.*depends\s+on\s+the\s+clock`,
+		"local-zone":   `(?s)nondeterministic Apply: the reply.*depends\s+on\s+the\s+local\s+zone`,
 		"milliseconds": "incomplete snapshot: .*until",
 		"microseconds": "incomplete snapshot: .*until",
 	} {
@@ -75,6 +79,7 @@ func TestMistakesWithAppendedAt(t *testing.T) {
 			if err == nil || !regexp.MustCompile(want).Match(out) {
 				t.Errorf("want a failure with %q:\n%s", want, out)
 			}
+			printed.Repeat(t, string(out), cmd.Env, "github.com/seaworthy-raft/seaworthy/adapter/hashicorp/fsmtest", 1, want)
 		})
 	}
 }

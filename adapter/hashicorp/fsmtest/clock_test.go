@@ -28,7 +28,7 @@ func TestSecondProcessRunsOnlyOnRequest(t *testing.T) {
 		request, says string
 		processes     int
 	}{
-		{"none", "not tested: comparisons with time.Now, as in an expiry", 1},
+		{"none", "decades later got the same results", 1},
 		{"field", "decades later got the same results", 2},
 	} {
 		dir := t.TempDir()

@@ -14,10 +14,11 @@ import (
 // year 2000, and advances only while all its goroutines are blocked.
 //
 // The runtime ends the process if a channel or a timer of a bubble is used outside it, and nothing can recover from that.
-// So only a process that may crash can give a bubble to the user's code.
+// So the user's code gets a bubble only in a process that may crash, or after a rehearsal has left no goroutine behind.
 type bubble struct {
 	calls       chan func()
 	done, ended chan struct{}
+	deadlocked  bool // goroutines remain blocked in it permanently; valid once ended is closed
 
 	name       []byte // as in a stack dump
 	own        int    // its goroutines before the first call
@@ -29,7 +30,7 @@ func newBubble(t *testing.T, start time.Time) *bubble {
 	b := &bubble{calls: make(chan func()), done: make(chan struct{}), ended: make(chan struct{})}
 	go func() {
 		defer close(b.ended)
-		_ = protect(func() { synctest.Test(t, b.serve) }) // It panics if the state machine has left goroutines behind.
+		b.deadlocked = protect(func() { synctest.Test(t, b.serve) }) != nil
 	}()
 	b.do(func() {
 		time.Sleep(time.Until(start))
@@ -54,14 +55,14 @@ func (b *bubble) do(f func()) {
 	<-b.done
 }
 
-// close abandons the bubble. Goroutines that remain in it may keep it from ending, but its clock stops.
-func (b *bubble) close() {
-	busy := false
+// close abandons the bubble, and reports whether goroutines remain in it. They may keep it from ending, but its clock stops.
+func (b *bubble) close() (busy bool) {
 	b.do(func() { busy = b.hasGoroutines() })
 	close(b.calls)
 	if !busy {
 		<-b.ended
 	}
+	return busy
 }
 
 // hasGoroutines reports whether the functions have started goroutines that last. Call it in the bubble.

@@ -2,7 +2,6 @@ package calls
 
 import (
 	"math/rand/v2"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -132,7 +131,7 @@ func (r *Run) drawLog(random, inputs *rand.Rand, n int) (queries [][]byte) {
 		queries = r.inputs(r.subject.Query, inputs, queriesCount)
 	})
 	if p != nil {
-		r.failure = &Failure{symptom: misuse, text: methodGenerator + " panics: " + p.value + "\n  " + strings.Join(p.stack, "\n  ")}
+		r.failure = generatorFailure(p)
 	}
 	return queries
 }

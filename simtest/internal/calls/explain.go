@@ -517,15 +517,15 @@ func (x *explainer) source() string {
 		return "The value is new in almost every run that fails, which is typical of time.Now, a random number or a global counter."
 	}
 	if len(values) == failures {
-		return fmt.Sprintf("The replicas disagreed in only %d of %d runs. Look for time.Now, a random choice, or the "+
-			"iteration order of a map.", failures, Tries)
+		return fmt.Sprintf("The replicas disagreed in only %d of %d runs. Look for time.Now, a random choice, a global "+
+			"variable, or the iteration order of a map.", failures, Tries)
 	}
 	variety := fmt.Sprintf("%d different values", len(values))
 	if len(values) == 1 {
 		variety = "the same value each time"
 	}
 	return fmt.Sprintf("The replicas disagreed in %d of %d runs, with %s. A few recurring values are "+
-		"typical of the iteration order of a map, or of a random choice.", failures, Tries, variety)
+		"typical of the iteration order of a map, a random choice, or a global variable.", failures, Tries, variety)
 }
 
 // findEffect looks for an input that lets a client see a difference in state, and returns the run with the wrong reply. If

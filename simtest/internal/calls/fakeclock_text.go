@@ -13,6 +13,11 @@ import (
 // pass returns the verdict for a test that has found no difference.
 func (c *ClockTest) pass() ClockVerdict {
 	note := "on a fake clock, a replica that replayed the commands decades later got the same results"
+	if reason := c.zone.reason(); reason != "" {
+		note += "\nnot tested: dependence on the local time zone, because " + reason
+	} else {
+		note += ", also in other time zones"
+	}
 	if c.blind != "" {
 		note += "\nnot compared on the fake clock: the states, because " + c.blind
 	}
@@ -40,14 +45,23 @@ func (c *ClockTest) explain(r *Run, longer []core.Entry) string {
 	if c.background {
 		when = "on " + clockStart.Format(time.DateOnly)
 	}
+	where := ""
+	if c.lateZone != nil {
+		where = ", in the time zone " + clockReplay.In(c.lateZone).Format("UTC-07:00")
+	}
 	writeSection(&b, "\nsteps:", []string{
 		"The reference applies the commands " + when + ", on a fake clock.",
-		fmt.Sprintf("%s replays them on %s, as after a restart.", r.name(f.replica), clockReplay.Format(time.DateOnly)),
+		fmt.Sprintf("%s replays them on %s%s, as after a restart.", r.name(f.replica), clockReplay.Format(time.DateOnly), where),
 	})
 
 	cause := wrap(fmt.Sprintf("The results are the same if both replicas apply the commands at the same time, so %s depends "+
 		"on the clock. Look for a comparison with time.Now, time.Since or time.Until, as in an expiry. Use the time of the "+
 		"log entry instead, or put the leader's time in the command.", r.subject.Names.Apply))
+	if c.lateZone != nil {
+		cause = wrap(fmt.Sprintf("The results are the same if both replicas are in one time zone, so %s depends on the local "+
+			"zone. time.Unix and many decoders return local times: call UTC before you format or encode one, or take its date. "+
+			"If all replicas always run in one zone, add %q to Spec.AcceptRisks.", r.subject.Names.Apply, RiskTimeZone))
+	}
 	if len(x.differences) > 0 && !r.subject.ByQueries {
 		cause = append(cause, c.ignoreAdvice(deep.DifferingFields(f.wantState.node, f.gotState.node), longer)...)
 	}
@@ -61,7 +75,7 @@ func (c *ClockTest) ignoreAdvice(fields []deep.FieldDifference, log []core.Entry
 		return nil
 	}
 	r, b := c.newRun(), c.newBubble(clockStart)
-	defer b.close()
+	defer c.leave(b, r)
 	r.log = log
 	r.detail = true
 	r.lens = &lens{ignore: patternsOf(fields)}

@@ -3,6 +3,7 @@ package calls
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
@@ -39,6 +40,23 @@ func (r *Run) Generate(g Generator, random *rand.Rand) (input []byte) {
 			"a generator may only read the state machine"})
 	}
 	return input
+}
+
+// appendGenerated appends e with a generated command, and reports whether the run has not failed.
+func (r *Run) appendGenerated(e core.Entry, random *rand.Rand) bool {
+	p := protect(func() { e.Data = r.Generate(r.subject.Command, random) })
+	if p != nil {
+		r.failure = generatorFailure(p)
+	}
+	if r.failure != nil {
+		return false
+	}
+	r.Append(e)
+	return true
+}
+
+func generatorFailure(p *recovered) *Failure {
+	return &Failure{symptom: misuse, text: methodGenerator + " panics: " + p.value + "\n  " + strings.Join(p.stack, "\n  ")}
 }
 
 // extend fills an empty log with n entries, or fewer if the generator panics. All but a founding configuration are

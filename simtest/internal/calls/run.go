@@ -32,6 +32,8 @@ type Run struct {
 
 	lens      *lens // nil unless the run is part of a survey
 	fakeClock bool  // the run is part of a ClockTest
+	// retired keeps the state machines of a ClockTest from being finalized.
+	retired []*replica
 
 	log          []core.Entry
 	results      []result   // results[n] is the reference after n entries
@@ -238,6 +240,9 @@ func (r *Run) Retire(id int) {
 		return
 	}
 	delete(r.replicas, id)
+	if r.fakeClock {
+		r.retired = append(r.retired, c)
+	}
 	if !c.broken {
 		r.dog.Enter(watchdog.Call{Replica: id, Method: "Close"})
 		_ = protect(func() { // A process may as well have crashed, so what happens here is not judged.
@@ -373,7 +378,7 @@ func (r *Run) advance(n int) bool {
 	c := r.replica(reference)
 	if len(r.results) == 0 {
 		first := result{state: r.observe(c), content: contentInitial}
-		if r.subject.NewModel != nil {
+		if r.subject.NewModel != nil && !r.fakeClock { // The seeds check the replies, and a model may be shared with them.
 			r.call(c, methodModel, nil, func() {
 				r.model = r.subject.NewModel()
 				first.model = r.model.Init()

@@ -98,6 +98,9 @@ func (r *Run) logLines() (lines []string) {
 	}
 
 	// Of a long log, the commands that lead up to the failure matter most.
+	if r.failure == nil {
+		return tail(lines)
+	}
 	if end := max(r.failure.at, linesMax); end < len(lines) {
 		return append(tail(lines[:end]), fmt.Sprintf("(%d later lines omitted)", len(lines)-end))
 	}

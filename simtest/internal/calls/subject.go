@@ -42,6 +42,13 @@ type Instance struct {
 	Founded bool
 }
 
+// The names of checks in simtest.Spec.AcceptRisks.
+const (
+	RiskFakeClock = "fake-clock"
+	RiskTimeZone  = "time-zone"
+	RiskHostName  = "host-name"
+)
+
 // Names holds the names by which the user knows the methods of Machine. Write is the method that writes a snapshot.
 type Names struct{ Apply, Query, Snapshot, Write, Restore string }
 

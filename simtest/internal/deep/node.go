@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -75,6 +76,35 @@ func (n *Node) write(b *strings.Builder, most int) {
 		p.write(b, most)
 	}
 	b.WriteByte(brackets[1])
+}
+
+// Strings calls f once for each string and byte slice in n, and for the keys of its maps. path is as in a Difference.
+func (n *Node) Strings(f func(path, value string)) {
+	seen := map[*Node]bool{}
+	found := func(path, text string) {
+		value, err := strconv.Unquote(text)
+		if err == nil {
+			f(strings.TrimPrefix(path, "."), value)
+		}
+	}
+
+	var visit func(n *Node, path string)
+	visit = func(n *Node, path string) {
+		if seen[n] {
+			return
+		}
+		seen[n] = true
+		found(path, n.text)
+		for _, p := range n.parts {
+			if n.shape == shapeStruct {
+				visit(p.Node, path+"."+p.name)
+				continue
+			}
+			found(path+"["+p.name+"]", p.name)
+			visit(p.Node, path+"["+p.name+"]")
+		}
+	}
+	visit(n, "")
 }
 
 // A Difference is a place where two values differ.

@@ -28,7 +28,7 @@ func Self() string {
 
 // Find returns the goroutine with that ID, or the zero Goroutine. It stops the world for a moment.
 func Find(id string) Goroutine {
-	for _, g := range all() {
+	for _, g := range All() {
 		if g.ID == id {
 			return g
 		}
@@ -41,7 +41,7 @@ func Find(id string) Goroutine {
 func working(id string) (found Goroutine) {
 	simulates := func(f Frame) bool { return strings.HasSuffix(f.Function, module+"sim.Run") }
 	var workers []string // the goroutines of package pool are grandchildren at most
-	goroutines := all()
+	goroutines := All()
 	for _, g := range goroutines {
 		if g.ID == id {
 			found = g
@@ -71,7 +71,8 @@ func (f Frame) inHarness() bool {
 	return strings.HasPrefix(f.Function, module) && !strings.Contains(f.At, "_test.go:")
 }
 
-func all() (goroutines []Goroutine) {
+// All returns all goroutines, beginning with the calling one. It stops the world for a moment.
+func All() (goroutines []Goroutine) {
 	for size := 1 << 20; ; size *= 4 {
 		dump := make([]byte, size)
 		if n := runtime.Stack(dump, true); n < size {
