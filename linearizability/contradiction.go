@@ -114,13 +114,29 @@ func (s *smaller) illegal() bool {
 			part.ops[i].forget()
 		}
 	}
-	r, err := s.checker.searchAllOrders(part, s.left/partOfSteps)
+	r, err := s.checker.searchFrom(s.initialState(part), part, s.left/partOfSteps)
 	s.left -= min(s.left, r.Steps)
 	s.err = err
 	if r.Verdict == Unknown {
 		s.sure = false
 	}
 	return r.Verdict == Illegal
+}
+
+// initialState returns the model's initial state, adjusted to the answers that part ignores if the model needs that.
+func (s *smaller) initialState(part *History) any {
+	m, adjusts := s.checker.model.(KV)
+	if !adjusts {
+		return s.checker.model.Init()
+	}
+
+	var ignored []*Operation
+	for i := range part.ops {
+		if op := &s.history.ops[i]; op.Outcome != part.ops[i].Outcome {
+			ignored = append(ignored, op)
+		}
+	}
+	return m.initWithout(ignored)
 }
 
 // Until returns the history as it was when the operation id was answered. That operation must have a known outcome.

@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,15 +22,35 @@ import (
 //
 // Keys expire according to the log times of the operations. Without log times (see History.Passed), no key expires.
 //
+// The model covers the commands of cluster version 1. An upgrade, or a command that needs a later version, such as one with
+// a Fingerprint, a Clock or a Quota, ends the check with an error, unless the store has refused it as malformed.
+//
 // A state is a version of one shared store. It knows its parent and what has changed since,
 // and the store moves between versions by undoing and redoing changes. So a state costs
 // only what its command changed, never a copy of the whole store, and stays valid.
-type KV struct{ group bool }
+type KV struct{}
 
 // Init returns the empty store.
-func (m KV) Init() any {
+func (m KV) Init() any { return newKVState(false) }
+
+// initWithout returns the initial state for a history in which the answers to these operations are ignored. The sessions
+// that they have registered exist from the start. Otherwise no write of those sessions could take effect, and ignoring an
+// answer would make the history harder to explain.
+func (m KV) initWithout(ignored []*Operation) any {
+	v := newKVState(false)
+	var c kv.Command
+	var r kv.Reply
+	for _, op := range ignored {
+		if kv.DecodeCommand(op.Input, &c) == nil && c.Op == kv.OpRegister && kv.DecodeReply(op.Output, &r) == nil {
+			v.store.serials[r.Session] = 1
+		}
+	}
+	return v
+}
+
+func newKVState(group bool) *kvState {
 	s := &kvStore{
-		group:   m.group,
+		group:   group,
 		slots:   make(map[string]int32),
 		serials: make(map[uint64]uint64),
 	}
@@ -58,6 +79,10 @@ func (m KV) StepAt(state any, time uint64, input, output []byte) (any, bool, err
 		}
 	}
 	if status := refusal(input); status != 0 {
+		refusedAsMalformed := got != nil && got.Status == kv.StatusBadCommand
+		if !refusedAsMalformed && needsLaterVersion(input) {
+			return nil, false, errLaterVersion
+		}
 		s.want, s.items = kv.Reply{Status: status}, s.items[:0]
 		return v, got == nil || s.matches(got), nil
 	}
@@ -101,6 +126,17 @@ func (m KV) StepAt(state any, time uint64, input, output []byte) (any, bool, err
 		next.revision++
 	}
 	return s.commit(&next), true, nil
+}
+
+var errLaterVersion = errors.New("the model KV covers only cluster version 1, and this command needs a later one; record " +
+	"a workload without upgrades, Fingerprint, Revision, Clock, Quota, Wide, Count, Claim and the newer conditions")
+
+// needsLaterVersion reports whether a store at some cluster version understands an input that version 1 refuses.
+func needsLaterVersion(input []byte) bool {
+	if len(input) == 0 || input[0] == 1 {
+		return false
+	}
+	return bytes.HasPrefix(input, []byte("\xffupgrade")) || !errors.Is(kv.DecodeCommand(input, new(kv.Command)), kv.ErrBadCommand)
 }
 
 // stepSession does the part of a step that concerns sessions. done reports whether that is
@@ -171,7 +207,7 @@ func (s *kvStore) apply(c *kv.Command, got *kv.Reply) {
 		s.write(&kv.TxnWrite{Op: c.Op, Key: c.Key})
 	case kv.OpCompareAndSet:
 		slot, x := s.find(c.Key)
-		if !s.versionIs(x, c.Version, got != nil && got.Status == kv.StatusOK) {
+		if !s.versionIs(x, c.Version, got, got != nil && got.Status == kv.StatusOK) {
 			s.conflict(slot, x, 0)
 			return
 		}
@@ -209,7 +245,7 @@ func (s *kvStore) transaction(c *kv.Command, got *kv.Reply) {
 		switch cond.Kind {
 		case kv.ConditionVersion:
 			failed := got != nil && got.Status == kv.StatusConflict && got.Failed == uint32(i)
-			holds = s.versionIs(x, cond.Version, got != nil && !failed)
+			holds = s.versionIs(x, cond.Version, got, !failed)
 		case kv.ConditionValue:
 			holds = x.version != 0 && bytes.Equal(x.value, cond.Value)
 		case kv.ConditionExists:
@@ -375,12 +411,18 @@ func (s *kvStore) conflict(slot int32, x cell, failed int) {
 }
 
 // versionIs reports whether a cell has that version. If the cell's version is unseen, implied says whether the reply
-// implies a match.
-func (s *kvStore) versionIs(x cell, version uint64, implied bool) bool {
-	if x.version == unseen {
-		return implied && version > x.floor
+// got implies a match. Without a reply, kvGroup tries both assumptions.
+func (s *kvStore) versionIs(x cell, version uint64, got *kv.Reply, implied bool) bool {
+	switch {
+	case x.version != unseen:
+		return x.version == version
+	case version <= x.floor:
+		return false
+	case got != nil:
+		return implied
 	}
-	return x.version == version
+	s.hasAssumed = true
+	return s.assumesMatch
 }
 
 // matches reports whether got is the reply that the model expects. In a group it also
@@ -479,6 +521,5 @@ func (m KV) Spans(dst []Span, input []byte) ([]Span, error) {
 }
 
 // Group implements Grouper. A group's model differs in one way: other groups also consume revisions, so it knows only
-// that a new revision is greater than the previous ones. If the success of a command with an unknown outcome depends on
-// a version that no client has seen yet, the command is assumed to fail.
-func (m KV) Group() Model { return KV{group: true} }
+// that a new revision is greater than the previous ones. It accepts each group of a history that KV accepts.
+func (m KV) Group() Model { return kvGroup{} }

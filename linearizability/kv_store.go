@@ -70,6 +70,10 @@ type kvStore struct {
 	changes []cellChange
 	fresh   uint64 // the version of what this step writes
 
+	// In a group, assumesMatch is the result of comparing an unseen version without a reply, and hasAssumed is set if the
+	// step has done so.
+	assumesMatch, hasAssumed bool
+
 	path     []*kvState
 	nodeSlab []kvState
 	slab     []cellChange

@@ -72,7 +72,7 @@ import (
 
 // pruner holds what the known replies of a history say about the order of its operations. It does not change during the search.
 // It assumes that the history has all operations of the store, and that the model counts every revision. The model of a group of
-// keys (KV.Group) does not, because the other groups use up revisions too.
+// keys does not, because the other groups use up revisions too, so it has no pruner.
 type pruner struct {
 	ops       []Operation
 	last      uint64          // the greatest revision that a reply shows

@@ -103,6 +103,11 @@ func stepPrice(h *History) uint64 { return 1 + uint64(len(h.ops))/opsPerStep }
 // all operations after the last known one. Without these rules, each operation that never
 // took effect would double the search.
 func (c *Checker) searchAllOrders(h *History, stepsMax uint64) (Report, error) {
+	return c.searchFrom(c.model.Init(), h, stepsMax)
+}
+
+// searchFrom is searchAllOrders from a given state of the model.
+func (c *Checker) searchFrom(initial any, h *History, stepsMax uint64) (Report, error) {
 	s := &orderSearch{placed: make([]bool, len(h.ops)), progress: c.Progress}
 	s.stepper = stepper{
 		model:          c.model,
@@ -131,7 +136,7 @@ func (c *Checker) searchAllOrders(h *History, stepsMax uint64) (Report, error) {
 		c.batch = append(c.batch, porcupine.Operation{Input: &s.ops[len(s.ops)-1], Call: int64(op.Call.Event), Return: end})
 	}
 	c.batch = append(c.batch, porcupine.Operation{Input: theEnd, Call: last + 1, Return: last + 2})
-	ok := porcupine.CheckOperations(s.porcupine(), c.batch)
+	ok := porcupine.CheckOperations(s.porcupine(initial), c.batch)
 
 	report := Report{Result: Result{Steps: s.steps}, Stalled: -1}
 	switch {
@@ -197,8 +202,8 @@ type searchState struct {
 // theEnd is the operation after which unknown operations have no effect.
 var theEnd = &searchOp{id: -1}
 
-func (s *orderSearch) porcupine() porcupine.Model {
-	init := &searchState{state: s.model.Init()}
+func (s *orderSearch) porcupine(initial any) porcupine.Model {
+	init := &searchState{state: initial}
 	if s.pruner != nil {
 		init.done = make([]uint64, (len(s.pruner.ops)+63)/64)
 	}
