@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -49,22 +48,17 @@ func (h *hunt) report(run *runner.Run, whole bool) {
 	}
 }
 
-// excerpt shortens a timeline to its end or, if a loop of restarts lies in between, to the onset of the failure and the end.
+// excerpt shortens a timeline to its end or, if the failure has shown long before that, to its onset and the end.
 func excerpt(lines []string, onset time.Duration) []string {
 	const endLines = shownLines / 4
-	isLater := func(line string) bool {
-		field, _, _ := strings.Cut(strings.TrimSpace(line), " ")
-		seconds, _ := strconv.ParseFloat(field, 64)           // a continued line counts as early
-		return seconds > (onset + time.Millisecond).Seconds() // the timeline rounds
-	}
-	loop := slices.IndexFunc(lines, isLater)
+	later := engine.LinesUntil(lines, onset)
 	end := len(lines) - endLines
-	if onset == 0 || loop < 0 || loop >= end {
+	if onset == 0 || later >= end {
 		return lines[max(0, len(lines)-shownLines):]
 	}
 
-	before := lines[max(0, loop-(shownLines-endLines)):loop]
-	return slices.Concat(before, []string{fmt.Sprintf("(%d more lines)\n", end-loop)}, lines[end:])
+	before := lines[max(0, later-(shownLines-endLines)):later]
+	return slices.Concat(before, []string{fmt.Sprintf("(%d more lines)\n", end-later)}, lines[end:])
 }
 
 // saveDisks saves the machines' files beyond the end of the test, and returns a sentence about the result.

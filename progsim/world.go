@@ -123,7 +123,7 @@ func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
 	})
 
 	w.countHits(&result)
-	result.Onset = w.onset
+	result.Onset = cmp.Or(result.Onset, w.onset)
 	result.Inconclusive = w.inconclusive
 	result.Vacuous = vacuous
 	result.Attached = w.asked

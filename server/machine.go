@@ -119,6 +119,9 @@ func (m *machine) runTask(t *replica.Task) {
 	if a := m.auditor; a != nil && kind == replica.TaskRestore {
 		a.Restoring()
 	}
+	if a := m.auditor; a != nil && a.Applying != nil && kind == replica.TaskApply {
+		a.Applying(t.Entries)
+	}
 	if kind == replica.TaskApply {
 		m.meter.Begin(commandsOf(t), begin)
 	}

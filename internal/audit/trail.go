@@ -65,6 +65,8 @@ type Trail struct {
 	// Overlooked returns the work that no goroutine is going to do, or "". It may be called only while all goroutines
 	// are blocked. The replica sets it when it starts.
 	Overlooked func() string
+	// Applying, if not nil, gets each batch of entries before the state machine does, on the state machine's goroutine.
+	Applying func(entries []core.Entry)
 	// TimersPaused, if not nil, is true while the timer of a replica.Timed state machine must come to rest.
 	TimersPaused *atomic.Bool
 	// TimeRecordsPaused, if not nil, is true while a leader must not record the log time.

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
@@ -28,7 +27,8 @@ type Service struct {
 	Close func(replica.StateMachine)
 	// Request draws a command or, if read is set, a query.
 	Request func(r *rand.Rand) (input []byte, read bool)
-	// Model, if set, is what the replies must be linearizable against. Without it, replies are not checked.
+	// Model, if set, is what the replies must be linearizable against. Without it, replies are not checked. A
+	// linearizability.Timed model gets the log time of an entry that was applied while the request was in flight.
 	Model linearizability.Model
 
 	// Serve and Call bring the service's own protocol into the simulation. Set both or neither. Without them, clients
@@ -92,7 +92,7 @@ func Simulate(t *testing.T, seeds int, service Service) {
 	unanswered := uint64(0) // counts seeds
 	for i := uint64(0); i < chosen.Count && !t.Failed(); i++ {
 		seed := chosen.First + i
-		repeat := repeatCommand(pattern, seed, service.Exact)
+		repeat := repeatText(pattern, seed, serversim.Exact || worker != "", service.Exact)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			var answered bool
 			if worker != "" {
@@ -117,9 +117,6 @@ func runPattern(name string) string {
 	return "^" + strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^") + "$"
 }
 
-// timelineLines is how much of the timeline a failure shows, unless its seed was selected.
-const timelineLines = 40
-
 // runSeed reports whether a request has succeeded.
 func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat string) (answered bool) {
 	var timeline bytes.Buffer
@@ -133,23 +130,7 @@ func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat str
 		}
 		return r.Acknowledged > 0
 	}
-	lines := strings.SplitAfter(timeline.String(), "\n")
-	if !whole {
-		lines = lines[max(0, len(lines)-timelineLines):]
-	}
-	again := "repeat it, with the whole timeline"
-	if !r.Exact {
-		again = "run its plan again, with the whole timeline (the order of goroutines will differ, so it may pass)"
-	}
-	t.Errorf("seed %d violates %s: %s\n%s\n\nthe timeline ends with:\n%s\nto %s:\n%s", seed, r.Property,
-		p.Meaning(r.Property), r.Detail, strings.Join(lines, ""), again, repeat)
+	t.Errorf("seed %d violates %s: %s\n%s\n\n%s\n%s", seed, r.Property, p.Meaning(r.Property), r.Detail,
+		timelineText(timeline.String(), &r, whole), repeat)
 	return r.Acknowledged > 0
-}
-
-func repeatCommand(pattern string, seed uint64, exact bool) string {
-	command := "simrun server test"
-	if exact {
-		command = "go test"
-	}
-	return fmt.Sprintf("%s %s -run %s", testseeds.Select(seed), command, cmdline.Quote(pattern))
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -24,11 +25,21 @@ type workload struct {
 
 	mu     sync.Mutex
 	counts plan.Requests
+	log    commandLog // only for a timedModel
 }
 
 func (s *Service) workload(w *serversim.World) serversim.Workload {
 	w.EndlessTimers = true
-	return &workload{Service: s, world: w}
+	return &workload{Service: s, world: w, log: commandLog{windows: map[linearizability.OpID]window{}}}
+}
+
+// Applying implements serversim.LogReader.
+func (l *workload) Applying(c *serversim.Cluster, entries []core.Entry) {
+	if _, timed := l.Model.(timedModel); timed && c.Origin == serversim.Founded {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.log.add(entries)
+	}
 }
 
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
@@ -74,6 +85,7 @@ func (l *workload) request(c *serversim.Cluster, client int, r *rand.Rand) {
 	input, read := l.Request(r)
 	l.mu.Lock()
 	skip := !read && l.Model != nil && l.counts.Unknown >= unknownMax
+	applied := len(l.log.commands)
 	l.mu.Unlock()
 	if skip {
 		return
@@ -90,6 +102,9 @@ func (l *workload) request(c *serversim.Cluster, client int, r *rand.Rand) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.counts.Operations++
+	if h == &l.history {
+		l.log.windows[id] = window{from: applied, to: len(l.log.commands), read: read}
+	}
 	switch {
 	case err == nil && !c.Ended():
 		l.counts.Acknowledged++
@@ -138,6 +153,10 @@ func (l *workload) Settled(*serversim.Cluster) error { return nil }
 func (l *workload) Check() plan.Requests {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.counts.Unchecked = l.Model != nil && !l.world.CheckHistory("the requests", l.Model, &l.history)
+	model, h := l.Model, &l.history
+	if timed, ok := model.(timedModel); ok {
+		model, h = l.log.withTimes(timed, h, l.Call == nil)
+	}
+	l.counts.Unchecked = model != nil && !l.world.CheckHistory("the requests", model, h)
 	return l.counts
 }

@@ -19,7 +19,8 @@ func (w *World) CheckHistory(what string, model linearizability.Model, h *linear
 	case err != nil:
 		w.Fail(Linearizability, fmt.Sprintf("the model cannot check %s: %v", what, err))
 	case report.Verdict == linearizability.Illegal:
-		w.Fail(Linearizability, "no order of "+what+" explains "+contradiction(report.Contradiction, model, h))
+		wrongReply := time.Duration(h.Op(report.Contradiction.Last).Return.Nanos)
+		w.failSince(wrongReply, Linearizability, "no order of "+what+" explains "+contradiction(report.Contradiction, model, h))
 	}
 	return err != nil || report.Verdict != linearizability.Unknown
 }

@@ -37,7 +37,8 @@ type Result struct {
 	Hits map[Kind]int `json:"hits,omitempty"`
 	// Bypass describes a write that no disk fault can reach, or is "".
 	Bypass string `json:"bypass,omitempty"`
-	// Onset is the time at which a failure first showed, if it then had to recur to count. Otherwise it is zero.
+	// Onset is the time at which a failure first showed, if it was reported only later, as with a wrong reply or a
+	// crash that had to recur. Otherwise it is zero.
 	Onset time.Duration `json:"onset,omitempty"`
 	// Survey is the answer of a worker that has been asked about its test instead of running it.
 	Survey string `json:"survey,omitempty"`

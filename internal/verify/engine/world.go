@@ -6,6 +6,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"runtime/debug"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -110,11 +112,15 @@ func (w *World) IntN(n int) int {
 }
 
 // Fail reports a violation, and ends the run. Only the first one counts.
-func (w *World) Fail(p Property, detail string) {
+func (w *World) Fail(p Property, detail string) { w.failSince(0, p, detail) }
+
+// failSince is Fail with Result.Onset.
+func (w *World) failSince(onset time.Duration, p Property, detail string) {
 	w.mu.Lock()
 	first := w.result.Property == ""
 	if first {
 		w.result.Property, w.result.Detail = p, detail
+		w.result.Onset = onset
 	}
 	w.mu.Unlock()
 	if first {
@@ -167,6 +173,18 @@ func (w *World) write(source, text string) {
 
 func (w *World) line(source, text string) []byte {
 	return fmt.Appendf(nil, "%8.3f  %-6s %s\n", w.Now().Seconds(), source, text)
+}
+
+// LinesUntil returns the number of lines at the beginning of a timeline that are not later than t.
+func LinesUntil(timeline []string, t time.Duration) int {
+	for i, line := range timeline {
+		field, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+		seconds, _ := strconv.ParseFloat(field, 64)     // a continued line counts as early
+		if seconds > (t + time.Millisecond).Seconds() { // the timeline rounds
+			return i
+		}
+	}
+	return len(timeline)
 }
 
 // Sleep waits for d, and reports whether ctx is still not done.

@@ -47,6 +47,9 @@ func (r *Replica) audit(c *server.Config) (end func()) {
 	r.trail = audit.NewTrail(&observer{Replica: r})
 	r.trail.TimersPaused = &r.world.timersPaused
 	r.trail.TimeRecordsPaused = &r.world.timeRecordsPaused
+	if reader, ok := r.world.workload.(LogReader); ok {
+		r.trail.Applying = func(entries []core.Entry) { reader.Applying(r.Process.Cluster, entries) }
+	}
 	serverenv.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 

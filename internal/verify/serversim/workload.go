@@ -53,6 +53,12 @@ type Limited interface {
 	Shrink(ctx context.Context, p *Process) error
 }
 
+// LogReader is implemented by a Workload that needs the committed entries.
+type LogReader interface {
+	// Applying passes entries just before a replica of c applies them. It must not modify or keep them.
+	Applying(c *Cluster, entries []core.Entry)
+}
+
 // direct is the Administrator that calls the server.
 type direct struct{}
 
