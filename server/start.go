@@ -154,6 +154,7 @@ func newServer(c Config) *Server {
 		Uptime: uptime.read, Tick: c.Tick, Seat: c.env.Seat, DriftPPM: c.LeaseDriftPPM, QueueBytes: queueBytes, Logger: s.logger,
 		PublicError: helloErrorOf, Answer: c.env.Answer}, &s.handler)
 	s.versions.init(c.Machine)
+	announceTick(c.Machine, c.Tick)
 	return s
 }
 
