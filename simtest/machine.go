@@ -153,6 +153,12 @@ type Adapter[M any] struct {
 	//	// It returns nil if M's library would then compact its log.
 	//	SnapshotTo(sink io.WriteCloser) error
 	SinkErrors bool
+	// UnwrittenSnapshots adds the subtests "apply-before-persist" and "restore-before-persist", in which those calls must
+	// not wait for a snapshot that has been taken, and must not damage it. The result of Wrap needs this method:
+	//
+	//	// DetachedSnapshot is Snapshot, but the wrapper never releases the result by itself.
+	//	DetachedSnapshot() io.WriterTo
+	UnwrittenSnapshots bool
 	// CloseErrors adds the subtest "early-close", in which Close must not panic or make a replica.Fallible fail.
 	CloseErrors bool
 
@@ -250,6 +256,7 @@ func (s *Spec[M]) subject(a Adapter[M]) *calls.Subject {
 		Stateful: s.NextCommand != nil || s.NextQuery != nil, SnapshotAdvice: a.SnapshotAdvice,
 		SnapshotBody: a.SnapshotBody, Fuzzy: s.FuzzySnapshots,
 		Restart: calls.Restart(s.Restart), SinkErrors: a.SinkErrors, CloseErrors: a.CloseErrors && s.Close == nil,
+		UnwrittenSnapshots: a.UnwrittenSnapshots,
 		Names: calls.Names{
 			Apply: cmp.Or(a.Apply, nativeNames.Apply), Query: cmp.Or(a.Query, nativeNames.Query),
 			Snapshot: cmp.Or(a.Snapshot, nativeNames.Snapshot), Write: cmp.Or(a.WriteTo, nativeNames.Write),

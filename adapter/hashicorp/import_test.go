@@ -152,3 +152,28 @@ func TestImportNeverTakesAnOlderSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestAppendedAtUsesTheServersTick(t *testing.T) {
+	for _, tick := range []time.Duration{0, 2 * time.Millisecond, 30 * time.Millisecond} {
+		m := &hashicorp.Machine{FSM: &journal{}}
+		config := server.Config{ID: 1, Cluster: 0x5ea, Dir: t.TempDir(), Machine: m, Listener: listen(t), Tick: tick}
+		snapshots := raft.NewInmemSnapshotStore()
+		_, transport := raft.NewInmemTransport("")
+		sink, err := snapshots.Create(raft.SnapshotVersionMax, 100, 2, raft.Configuration{}, 1, transport)
+		must(t, err)
+		must(t, new(journal).Persist(sink))
+
+		began := time.Now()
+		_, err = hashicorp.Import(snapshots, config, config.Listener.Addr().String())
+		must(t, err)
+		s, err := server.Start(config)
+		must(t, err)
+		_, err = s.Submit(t.Context(), []byte("a"))
+		must(t, errors.Join(err, s.Close()))
+
+		// A wrong tick moves the time by decades.
+		if got := m.FSM.(*journal).copy().Logs[0].AppendedAt; got.Sub(began).Abs() > 365*24*time.Hour {
+			t.Errorf("with a tick of %v, AppendedAt is %v at %v", tick, got, began)
+		}
+	}
+}

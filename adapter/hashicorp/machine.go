@@ -17,6 +17,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/adapter/internal/lent"
 	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/tested"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -38,8 +39,6 @@ import (
 // if no entry has been applied since the start or the last Restore.
 type Machine struct {
 	FSM raft.FSM
-	// Tick is server.Config.Tick, and has the same default.
-	Tick time.Duration
 	// Encode turns what the FSM returns into the bytes of a reply. By default nil is empty, a []byte or a string is
 	// unchanged, an error is "error: " and its message, and anything else is JSON. The result is copied.
 	Encode func(response any) []byte
@@ -47,12 +46,16 @@ type Machine struct {
 	// error as its reply. You can also read the FSM directly, under its own lock, after server.Server.Barrier.
 	Read func(query []byte) []byte
 
-	last      core.EntryID // the last applied entry
-	lastTime  uint64       // its log time
-	pending   *snapshot    // the latest one
+	testMode
+	tick      time.Duration // see SetTick
+	last      core.EntryID  // the last applied entry
+	lastTime  uint64        // its log time
+	pending   *snapshot     // the latest one
 	responses responses
 	encoded   []byte // the results of Encode in the latest batch
 }
+
+type testMode = tested.Mode
 
 const (
 	tickDefault = 10 * time.Millisecond
@@ -61,7 +64,14 @@ const (
 	encodedKeepBytes = 1 << 20
 )
 
-var _ replica.EntryApplier = (*Machine)(nil)
+var (
+	_ replica.EntryApplier = (*Machine)(nil)
+	_ server.Ticked        = (*Machine)(nil)
+)
+
+// SetTick implements server.Ticked, so a server calls it. A type that wraps the Machine without embedding it must pass that
+// call on, and a host of your own must make it unless its tick is 10 ms.
+func (m *Machine) SetTick(tick time.Duration) { m.tick = tick }
 
 // ApplyEntries implements replica.EntryApplier.
 func (m *Machine) ApplyEntries(entries []core.Entry) [][]byte {
@@ -120,15 +130,24 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 func (m *Machine) logOf(e *core.Entry) *raft.Log {
 	l := &raft.Log{Index: uint64(e.Index), Term: uint64(e.Term), AppendedAt: m.timeOf(e.Time)}
 	if e.Kind == core.EntryCommand {
-		l.Type, l.Data = raft.LogCommand, bytes.Clone(e.Data) // Nothing forbids an FSM to modify it.
+		l.Type, l.Data = raft.LogCommand, m.dataOf(e)
 	} else {
 		l.Type, l.Data = raft.LogConfiguration, raft.EncodeConfiguration(configurationOf(e))
 	}
 	return l
 }
 
+// dataOf returns a command for the FSM. hashicorp/raft passes the bytes of its own log, so an FSM that modifies them changes
+// what followers get later. A test must see that, and a server is spared it.
+func (m *Machine) dataOf(e *core.Entry) []byte {
+	if tested.Is(m) {
+		return e.Data
+	}
+	return bytes.Clone(e.Data)
+}
+
 func (m *Machine) timeOf(ticks uint64) time.Time {
-	return time.Unix(0, int64(ticks)*int64(cmp.Or(m.Tick, tickDefault))).UTC()
+	return time.Unix(0, int64(ticks)*int64(cmp.Or(m.tick, tickDefault))).UTC()
 }
 
 // configurationOf converts a configuration entry. hashicorp/raft has no joint configurations, so a replica that votes
@@ -189,7 +208,7 @@ func (m *Machine) Snapshot() io.WriterTo {
 
 // Restore implements replica.StateMachine.
 func (m *Machine) Restore(r io.Reader) error {
-	if m.pending != nil { // The FSM may rely on Restore being concurrent with nothing.
+	if m.pending != nil && !m.pending.detached { // The FSM may rely on Restore being concurrent with nothing.
 		_ = m.pending.Close()
 	}
 	m.last = core.EntryID{}

@@ -20,6 +20,8 @@ type snapshot struct {
 	own raft.FSMSnapshot // nil once it is released
 	err error            // why there is nothing to write
 	id  string           // for the sink
+	// detached means that Restore leaves it alone. Only the state machine's goroutine uses this field.
+	detached bool
 }
 
 var errNoSnapshot = errors.New("the FSM's Snapshot returned neither a snapshot nor an error")
@@ -30,6 +32,9 @@ func (s *snapshot) Missing() bool {
 	defer s.mu.Unlock()
 	return s.own == nil && s.err == nil
 }
+
+// Detach keeps Restore from releasing the snapshot, as on hashicorp/raft. Package fsmtest calls it.
+func (s *snapshot) Detach() { s.detached = true }
 
 // WriteTo implements io.WriterTo. The bytes are streamed, so a second call declines.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {

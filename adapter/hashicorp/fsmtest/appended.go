@@ -23,7 +23,7 @@ func fractionFor(model linearizability.Model) time.Duration {
 	return fraction
 }
 
-// ApplyEntries implements replica.EntryApplier. The Tick of m is a nanosecond.
+// ApplyEntries implements replica.EntryApplier. The tick of m is a nanosecond.
 func (m machine) ApplyEntries(entries []core.Entry) [][]byte {
 	entries = slices.Clone(entries)
 	for i := range entries {

@@ -24,16 +24,11 @@ func add(r *rand.Rand) []byte { return fmt.Appendf(nil, `{"op":"add","key":"k%d"
 
 var few = simtest.Config{Seeds: 8}
 
-// fussy cannot take a snapshot while it is empty, and modifies its commands. Its snapshots have random padding, drain a
-// buffer, leave their sink open, and panic if they are misused.
+// fussy cannot take a snapshot while it is empty. Its snapshots have random padding, drain a buffer,
+// leave their sink open, and panic if they are misused.
 type fussy struct {
 	*store
 	unreleased *atomic.Int64
-}
-
-func (f fussy) Apply(l *raft.Log) any {
-	defer clear(l.Data)
-	return f.store.Apply(l)
 }
 
 func (f fussy) Snapshot() (raft.FSMSnapshot, error) {
@@ -72,21 +67,6 @@ func TestFussyFSM(t *testing.T) {
 	})
 	fsmtest.Run(t, fsmtest.Spec[fussy]{New: func() fussy { return fussy{newStore(), &unreleased} }, Command: add,
 		Ignore: []string{"unreleased"}, Config: few})
-}
-
-// locking is its own snapshot, which holds the lock instead of a copy.
-type locking struct{ *store }
-
-func (l locking) Snapshot() (raft.FSMSnapshot, error) {
-	l.mu.Lock()
-	return l, nil
-}
-
-func (l locking) Persist(sink raft.SnapshotSink) error { return counts(l.counts).Persist(sink) }
-func (l locking) Release()                             { l.mu.Unlock() }
-
-func TestSnapshotThatHoldsTheLock(t *testing.T) {
-	fsmtest.Run(t, fsmtest.Spec[locking]{New: func() locking { return locking{newStore()} }, Command: add, Config: few})
 }
 
 // batching keeps each log's index, term and time, and the membership, in its state.

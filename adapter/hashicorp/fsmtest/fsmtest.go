@@ -17,6 +17,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/adapter/hashicorp"
 	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/tested"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
@@ -29,7 +30,8 @@ type Spec[F raft.FSM] = simtest.Spec[F]
 
 // Run tests an FSM as simtest.Machine does, calling it as [hashicorp.Machine] describes. As on hashicorp/raft, an FSM
 // that sees configurations first gets the founding one. In the subtests "write-error" and "close-error", the snapshot's
-// sink fails, and Persist must not hide that.
+// sink fails, and Persist must not hide that. In "apply-before-persist" and "restore-before-persist", those calls come between
+// Snapshot and Persist, and must not wait for the snapshot or damage it.
 //
 // For an FSM with files, set Spec.Open and Spec.Restart.
 func Run[F raft.FSM](t *testing.T, spec Spec[F]) {
@@ -56,10 +58,13 @@ func adapter[F raft.FSM](spec Spec[F]) simtest.Adapter[F] {
 	encode := func(response any) []byte { return reply.Encode(response, simtest.Format) }
 	return simtest.Adapter[F]{
 		Wrap: func(fsm F) simtest.StateMachine {
-			return machine{&hashicorp.Machine{FSM: fsm, Encode: encode, Tick: time.Nanosecond}, fractionFor(spec.Model)}
+			m := &hashicorp.Machine{FSM: fsm, Encode: encode}
+			m.SetTick(time.Nanosecond) // see ApplyEntries
+			tested.Mark(m)
+			return machine{m, fractionFor(spec.Model)}
 		},
 		Query: "Spec.Read", WriteTo: "Persist",
-		Founded: seesConfigurations[F], SinkErrors: true,
+		Founded: seesConfigurations[F], SinkErrors: true, UnwrittenSnapshots: true,
 	}
 }
 
@@ -82,6 +87,15 @@ func (m machine) Snapshot() io.WriterTo {
 	s := m.Machine.Snapshot()
 	if s.(interface{ Missing() bool }).Missing() {
 		return nil
+	}
+	return s
+}
+
+// DetachedSnapshot is the method that simtest.Adapter.UnwrittenSnapshots requires.
+func (m machine) DetachedSnapshot() io.WriterTo {
+	s := m.Snapshot()
+	if s != nil {
+		s.(interface{ Detach() }).Detach()
 	}
 	return s
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -21,6 +22,7 @@ type fsm struct {
 	mu        sync.Mutex
 	state     counter
 	delivered uint64 // the index of the last entry or snapshot
+	restores  atomic.Int64
 }
 
 // A batchingFSM is a raft.BatchingFSM.
@@ -94,7 +96,8 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Unlock()
 
 	defer f.life.begin("Snapshot", detail).end()
-	return &fsmSnapshot{life: f.life, state: state}, nil
+	f.life.await("Snapshot", nil)
+	return &fsmSnapshot{fsm: f, life: f.life, state: state, restores: f.restores.Load()}, nil
 }
 
 func (f *fsm) Restore(r io.ReadCloser) error {
@@ -112,6 +115,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	case mistake == "keeps-newer-index":
 		next.Index = max(next.Index, f.state.Index)
 	}
+	f.restores.Add(1)
 	f.state = next
 	f.delivered = next.Index
 	return f.state.store(f.file)
@@ -119,14 +123,19 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 
 // An fsmSnapshot records Persist and the Release that follows it as one call.
 type fsmSnapshot struct {
-	life    *life
-	state   counter
-	persist *call
+	fsm      *fsm
+	restores int64 // of the FSM, at Snapshot
+	life     *life
+	state    counter
+	persist  *call
 }
 
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	s.persist = s.life.begin("Persist", "")
 	s.life.await("Persist", nil)
+	if mistake == "restore-closes-snapshot" && s.fsm.restores.Load() != s.restores {
+		panic("the database is closed")
+	}
 
 	if err := json.NewEncoder(sink).Encode(s.state); err != nil {
 		s.persist.result = " with a failed Write"

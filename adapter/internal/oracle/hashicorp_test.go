@@ -83,6 +83,9 @@ func (k fsmKind) run(t *testing.T, r *recording) {
 	close(p.resumed)
 	must(t, snapshot.Error())
 
+	t.Log("the leader's snapshot between Snapshot and Persist")
+	c.restoreBeforePersist(follower)
+
 	t.Log("failing snapshots")
 	for _, failing := range []string{"Write", "Close"} {
 		c.increment()
@@ -225,6 +228,38 @@ func (c *raftCluster) incrementAndCompact() {
 	c.propose()
 }
 
+// restoreBeforePersist has a follower take a snapshot while its main goroutine receives one from the leader. That goroutine
+// has the FSM restore it, and only then answers the request for the configuration that precedes Persist.
+func (c *raftCluster) restoreBeforePersist(n *raftNode) {
+	c.t.Helper()
+	c.increment()
+	c.nodes[0].transport.DisconnectAll()
+	c.incrementAndCompact()
+
+	receiving := c.recording.pauseIn("Create")
+	n.snapshots.pausing.Store(c.recording)
+	c.nodes[0].transport.Connect(n.transport.LocalAddr(), n.transport)
+	receive(c.t, "the leader's snapshot", receiving.reached)
+	n.snapshots.pausing.Store(nil)
+
+	taking := c.recording.pauseIn("Snapshot")
+	snapshot := n.Snapshot()
+	receive(c.t, "Snapshot", taking.reached)
+	close(taking.resumed)
+	close(receiving.resumed)
+
+	persisted := make(chan struct{})
+	go func() {
+		defer close(persisted)
+		_ = snapshot.Error() // only its end matters
+	}()
+	receive(c.t, "Persist after Restore", persisted)
+	c.connect()
+	c.increment()
+	must(c.t, n.Snapshot().Error()) // The library now takes the older snapshot for its latest.
+	c.check()
+}
+
 // stopWhileBusy restarts a node while the leader applies commands, and the node takes snapshots.
 func (c *raftCluster) stopWhileBusy(n *raftNode) {
 	c.t.Helper()
@@ -274,11 +309,15 @@ func (c *raftCluster) export() (*raft.SnapshotMeta, []byte) {
 type failingStore struct {
 	*raft.FileSnapshotStore
 	dir     string
-	failing atomic.Pointer[string] // the first method to fail, or nil
+	failing atomic.Pointer[string]    // the first method to fail, or nil
+	pausing atomic.Pointer[recording] // has the pause for Create, or is nil
 }
 
 func (s *failingStore) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64,
 	transport raft.Transport) (raft.SnapshotSink, error) {
+	if r := s.pausing.Load(); r != nil {
+		r.await("Create", nil)
+	}
 	sink, err := s.FileSnapshotStore.Create(version, index, term, c, configurationIndex, transport)
 	failing := s.failing.Swap(nil)
 	if err != nil || failing == nil {

@@ -30,7 +30,8 @@ var subjects = []subject{
 	{"fsm", hashicorpPage, fsmKind{}, []string{
 		"Apply of the founding configuration after a restart", "Restore of an older state after a restart",
 		"Restore after a first start", "Restore after Apply", "Restore of an older state after Apply",
-		"Apply after Persist with a failed Write", "Apply after Persist with a failed Close", "Apply overlaps Persist"}},
+		"Apply after Persist with a failed Write", "Apply after Persist with a failed Close", "Apply overlaps Persist",
+		"Restore after Snapshot", "Persist after Restore"}},
 	{"batching-fsm", hashicorpPage, fsmKind{batching: true}, []string{"Apply of the founding configuration after a first start"}},
 	{"fsm-without-restore", hashicorpPage, fsmKind{noRestoreOnStart: true}, []string{"Apply of old entries after a restart"}},
 	{"regular", dragonboatPage, regular, []string{"Update after a restart", "RecoverFromSnapshot after a restart"}},
@@ -121,6 +122,7 @@ var verdicts = []struct {
 	{"fsm", "keeps-newer-index", wrongCount, ""},
 	{"fsm", "cancels-silently", "panic: log not found", ""},
 	{"fsm", "ignores-close-error", "panic: log not found", ""},
+	{"fsm", "restore-closes-snapshot", "panic: the database is closed", ""},
 	{"fsm", "leaves-error-to-close", "", ""},
 	{"fsm", "ignores-older-snapshot", wrongCount, "`Raft.Restore`"},
 

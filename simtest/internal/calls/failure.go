@@ -43,8 +43,9 @@ type Failure struct {
 	before              result // for rejected: the reference before the call
 	time                uint64 // for rejected: the model's time
 
-	text  string // of an error or a panic
-	stack []string
+	text    string // of an error or a panic
+	stack   []string
+	blocked bool // for failed: the method has waited for a snapshot that was not being written
 }
 
 func (f *Failure) crashed() bool { return f.symptom == panicked || f.symptom == failed }

@@ -7,6 +7,8 @@ const (
 	kindReplay     = "wrong state after a replay of the log"
 	kindSinkError  = "sink error mishandled"
 	kindEarlyClose = "Close of an unopened state machine goes wrong"
+	kindBlocks     = "snapshot blocks the state machine"
+	kindOvertaken  = "Restore breaks an unwritten snapshot"
 )
 
 // classifyLifecycle returns one of those kinds, or "".
@@ -14,6 +16,10 @@ func (x *explainer) classifyLifecycle() string {
 	switch {
 	case x.f.replica == reference:
 		return ""
+	case x.f.blocked:
+		return kindBlocks
+	case x.script.has(OpRestoreFirst):
+		return kindOvertaken
 	case x.script.has(OpFailSnapshot):
 		return kindSinkError
 	case x.script.has(OpReplay):
@@ -29,6 +35,8 @@ func (x *explainer) lifecycleAdvice() string {
 	switch {
 	case x.kind == kindReplay:
 		return x.replayAdvice()
+	case x.kind == kindBlocks || x.kind == kindOvertaken:
+		return x.unwrittenAdvice()
 	case x.kind == kindSinkError:
 		return x.subject.Names.Write + " must return the error of Write, and of Close if it closes the sink itself, and must " +
 			"leave the state and its locks as they were. If it closes or cancels the sink and returns nil, hashicorp/raft " +

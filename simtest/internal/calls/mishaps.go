@@ -14,19 +14,24 @@ import (
 type Mishap struct {
 	Name  string
 	steps func(log []core.Entry) []Step
+	// control, if not nil, makes similar calls without the mishap. By default, the mishap's own steps only apply entries.
+	control func(log []core.Entry) []Step
 }
 
 // Mishaps returns those that apply to s.
 func (s *Subject) Mishaps() (all []Mishap) {
 	if s.SinkErrors {
 		all = append(all,
-			Mishap{"write-error", func(log []core.Entry) []Step { return failedSnapshots(log, 1, failedWritesMax) }},
-			Mishap{"close-error", func(log []core.Entry) []Step { return failedSnapshots(log, 0, 0) }})
+			Mishap{Name: "write-error", steps: func(log []core.Entry) []Step { return failedSnapshots(log, 1, failedWritesMax) }},
+			Mishap{Name: "close-error", steps: func(log []core.Entry) []Step { return failedSnapshots(log, 0, 0) }})
 	}
 	if s.CloseErrors {
-		all = append(all, Mishap{earlyClose, func(log []core.Entry) []Step {
+		all = append(all, Mishap{Name: earlyClose, steps: func(log []core.Entry) []Step {
 			return []Step{{Op: OpRestart, Replica: 1}, {Op: OpRestart, Replica: 2, Index: Script{Log: log}.last()}}
 		}})
+	}
+	if s.UnwrittenSnapshots {
+		all = append(all, unwrittenMishaps()...)
 	}
 	return all
 }
@@ -37,11 +42,17 @@ func (m Mishap) Try(s *Subject, dog *watchdog.Dog, log []core.Entry) (failed *Ru
 	log = log[:min(len(log), window)]
 	script := Script{Log: log, Steps: m.steps(log)}
 	r := NewRun(s, dog).play(script)
+	for runs := 1; r.failure != nil && r.failure.blocked && runs < blockedRepeats; runs++ {
+		r = NewRun(s, dog).play(script)
+	}
 	if r.failure == nil {
 		return nil, nil
 	}
 
 	control := script.clone()
+	if m.control != nil {
+		control.Steps = m.control(log)
+	}
 	for i, step := range control.Steps {
 		if step.Op == OpFailSnapshot || step.Op == OpRestart {
 			control.Steps[i] = Step{Op: OpApply, Replica: step.Replica, Index: step.Index}

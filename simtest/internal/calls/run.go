@@ -204,6 +204,10 @@ func (r *Run) Do(step Step) (reply []byte) {
 			r.restartOnFiles(c, step)
 		case OpFailSnapshot:
 			r.failSnapshot(c, step)
+		case OpApplyFirst:
+			r.applyFirst(c)
+		case OpRestoreFirst:
+			r.restoreFirst(c, step.Snapshot)
 		case OpRestart:
 			r.shutDown(c)
 			r.Retire(c.id)

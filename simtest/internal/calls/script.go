@@ -45,6 +45,8 @@ const (
 	OpReplay       Op = "replay"        // restart on the same files, and restore Snapshot or replay up to Point entries after Index
 	OpFailSnapshot Op = "fail-snapshot" // write a snapshot to a sink that fails at write number Point, or at Close if that is 0
 	OpCloseEarly   Op = "close-early"   // close a Concurrent subject's state machine without Open, or after a stopped one
+	OpApplyFirst   Op = "apply-first"   // take a snapshot, and apply the rest of the log before releasing it
+	OpRestoreFirst Op = "restore-first" // take a snapshot, and restore Snapshot before writing it
 )
 
 // A Step has a replica catch up to Index, and then do Op. A replica starts empty at its first step.
@@ -155,7 +157,7 @@ func Decode(text []byte) (s Script, test string, err error) {
 			Data: e.Data})
 	}
 	ops := []Op{OpApply, OpBatch, OpQuery, OpSnapshot, OpWrite, OpDiscard, OpRestore, OpSync, OpCrash, OpRestart, OpPause,
-		OpReplay, OpFailSnapshot, OpCloseEarly}
+		OpReplay, OpFailSnapshot, OpCloseEarly, OpApplyFirst, OpRestoreFirst}
 	for i, step := range f.Steps {
 		if !slices.Contains(ops, step.Op) || step.Replica < 1 {
 			return s, "", fmt.Errorf("step %d needs a replica from 1 on, and one of the ops %v", i+1, ops)

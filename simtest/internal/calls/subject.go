@@ -59,8 +59,8 @@ type Subject struct {
 	Files   bool
 	Restart Restart // needs Files
 	Names   Names
-	// SinkErrors and CloseErrors are as in simtest.Adapter.
-	SinkErrors, CloseErrors bool
+	// SinkErrors, CloseErrors and UnwrittenSnapshots are as in simtest.Adapter.
+	SinkErrors, CloseErrors, UnwrittenSnapshots bool
 	// SnapshotBody, if not nil, returns the user's part of a snapshot that an adapter has written.
 	SnapshotBody func([]byte) []byte
 	// SnapshotAdvice, if not empty, says that the adapter makes the snapshots, and what they cannot keep.
