@@ -202,19 +202,19 @@ func (c *catchUp) step(in *Input, roundMax time.Duration) {
 	}
 }
 
-// workClock is the time that the state machine has had for its work. It stands still during a digest, for up to digestMax.
+// workClock is the time that the state machine has had for its work. It leaves out each digest, up to digestMax.
 type workClock struct {
 	digest     stopwatch
 	digestTime time.Duration // of the digest in progress
-	stood      time.Duration // during earlier ones
+	earlier    time.Duration // of those that have ended
 }
 
 func (c *workClock) read(now time.Duration, digesting bool) time.Duration {
 	if !digesting {
-		c.stood += c.digestTime
+		c.earlier += c.digestTime
 	}
 	c.digestTime = min(c.digest.read(now, digesting, 0), digestMax)
-	return now - c.stood - c.digestTime
+	return now - c.earlier - c.digestTime
 }
 
 // stopwatch measures for how long something has been waiting without progress.
