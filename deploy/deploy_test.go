@@ -141,12 +141,12 @@ func TestSettings(t *testing.T) {
 		find(t, "compose/compose.yaml", `(?m)^ +(KVD_\w+): (.+)$`)...) {
 		start.Env = append(start.Env, s[1]+"="+composeDefault.ReplaceAllString(s[2], "$1"))
 	}
-	pod := exec.Command(kvd, start.Args[1:]...)
-	pod.Env = []string{"KVD_MEMBER=" + find(t, "kubernetes/kvd.yaml", `KVD_MEMBER: >-((?:\n +\d=.*){3})`)[0][1]}
-	for _, s := range find(t, "kubernetes/kvd.yaml", `\b(KVD_\w+)(?:, value)?: "?([^">}\n]+)`) {
-		if s[1] != "KVD_MEMBER" {
-			pod.Env = append(pod.Env, s[1]+"="+s[2])
-		}
+	podFile := filepath.Join(t.TempDir(), "kvd-1.toml")
+	write(t, podFile, podFiles(t)["kvd-1"])
+	pod := exec.Command(kvd, append([]string{"start", "--config", podFile, "--print-config"}, secrets...)...)
+	pod.Env = []string{}
+	for _, s := range find(t, "kubernetes/kvd.yaml", `\b(KVD_\w+), value: "?([^"}\n]+)`) {
+		pod.Env = append(pod.Env, s[1]+"="+s[2])
 	}
 	for _, printed := range []string{settings, output(t, start), output(t, pod)} {
 		if !strings.Contains(printed, "forbid-founding = true") {

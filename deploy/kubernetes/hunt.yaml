@@ -31,12 +31,8 @@ spec:
     - action: Ignore
       onPodConditions:
       - type: DisruptionTarget
-    # A usage error would recur in every pod.
-    - action: FailJob
-      onExitCodes:
-        containerName: simrun
-        operator: In
-        values: [2]
+    # Exit code 2 has no rule, so it is retried. It means a usage error, but also a crash of Go's runtime, which GOTRACEBACK
+    # cannot turn into a signal in a container's first process.
     # Failed seeds are a result, and a retry would give the same one.
     - action: FailIndex
       onExitCodes:

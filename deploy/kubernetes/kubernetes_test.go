@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,40 +121,93 @@ func TestManifests(t *testing.T) {
 	}
 }
 
-// An API server accepts the manifests of kvd, and the founders are exactly the pods, under the names that DNS gives
-// them before they are ready.
-func TestStatefulSet(t *testing.T) {
-	var set *apps.StatefulSet
-	var members string
-	services := map[string]*core.Service{}
+// store holds the objects of kvd.yaml.
+type store struct {
+	set      *apps.StatefulSet
+	files    map[string]string
+	services map[string]*core.Service
+	budget   *policy.PodDisruptionBudget
+}
+
+func createStore(t *testing.T) *store {
+	s := &store{services: map[string]*core.Service{}}
 	for _, text := range objects(t, "kvd.yaml") {
 		obj, err := create(text)
 		switch obj := obj.(type) {
 		case nil:
 			t.Fatal(err)
 		case *apps.StatefulSet:
-			set = obj
+			s.set = obj
 			if _, err := create(bytes.Replace(text, []byte("Policy: Parallel"), []byte("Policy: Together"), 1)); err == nil {
 				t.Error("an invalid StatefulSet was taken")
 			}
 		case *core.Service:
-			services[obj.Name] = obj
+			s.services[obj.Name] = obj
 		case *core.ConfigMap:
-			members = obj.Data["KVD_MEMBER"]
+			s.files = obj.Data
+		case *policy.PodDisruptionBudget:
+			s.budget = obj
 		}
 	}
-	var want []string
+	return s
+}
+
+// An API server accepts the manifests of kvd, and the founders are exactly the pods, under the names that DNS gives
+// them before they are ready.
+func TestStatefulSet(t *testing.T) {
+	s := createStore(t)
+	set := s.set
+	if len(s.files) != int(set.Spec.Replicas) {
+		t.Errorf("there are %d files for %d pods", len(s.files), set.Spec.Replicas)
+	}
 	for i := range set.Spec.Replicas {
 		id := set.Spec.Ordinals.Start + i
-		want = append(want, fmt.Sprintf("%d=%s-%[1]d.%[3]s:7000,%[2]s-%[1]d.%[3]s:8000", id, set.Name, set.Spec.ServiceName))
+		pod := fmt.Sprintf("%s-%d", set.Name, id)
+		if !strings.HasPrefix(s.files[pod+".toml"], fmt.Sprintf("id = %d\n", id)) {
+			t.Errorf("pod %s has no file with its id", pod)
+		}
+		member := fmt.Sprintf(`"%d=%s.%s:7000,%[2]s.%[3]s:8000"`, id, pod, set.Spec.ServiceName)
+		for name, file := range s.files {
+			if !strings.Contains(file, member) {
+				t.Errorf("%s lacks the founder %s", name, member)
+			}
+		}
 	}
-	if members != strings.Join(want, " ") {
-		t.Errorf("the members are %s, and the pods %s", members, want)
-	}
-	peers := services[set.Spec.ServiceName]
+
+	peers := s.services[set.Spec.ServiceName]
 	if peers == nil || peers.Spec.ClusterIP != core.ClusterIPNone || !peers.Spec.PublishNotReadyAddresses ||
 		set.Spec.PodManagementPolicy != apps.ParallelPodManagement {
 		t.Error("the pods would wait for each other to be ready")
+	}
+	if s.services["kvd"].Spec.SessionAffinity != core.ServiceAffinityClientIP {
+		t.Error("a client's connections would reach several replicas, and only one knows its SCAN cursor")
+	}
+}
+
+// Only an eviction stops a healthy pod, and the budget allows that only while the others are ready.
+func TestNoControllerTakesTheQuorum(t *testing.T) {
+	s := createStore(t)
+	if got := s.set.Spec.UpdateStrategy.Type; got != apps.OnDeleteStatefulSetStrategyType {
+		t.Errorf("the update strategy is %s, which deletes a pod while one with a lower ordinal is down", got)
+	}
+
+	budget := s.budget.Spec
+	if budget.MaxUnavailable.IntValue() != 1 || !maps.Equal(budget.Selector.MatchLabels, s.set.Spec.Template.Labels) {
+		t.Errorf("the budget is %+v, want one unavailable pod of the StatefulSet", budget)
+	}
+}
+
+// Go's runtime exits with 2, and a signal ends a process with more than 128. Another pod must then resume the shard.
+func TestHuntRetriesACrash(t *testing.T) {
+	obj, err := create(objects(t, "hunt.yaml")[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	crash := func(code int32) bool { return code == 2 || code > 128 }
+	for _, rule := range obj.(*batch.Job).Spec.PodFailurePolicy.Rules {
+		if codes := rule.OnExitCodes; codes != nil && slices.ContainsFunc(codes.Values, crash) {
+			t.Errorf("the exit codes %v cause %s", codes.Values, rule.Action)
+		}
 	}
 }
 

@@ -1,7 +1,8 @@
 # A cluster of three replicas as a StatefulSet, with TLS and a token. deploy/README.md has the commands that create the
 # Secret kvd and found the cluster.
 #
-# Pod kvd-N is replica N. Its DNS name is its address, so the address survives rescheduling.
+# A pod's DNS name is its address, so the address survives rescheduling. Its replica id is in the ConfigMap kvd-replicas, so
+# that a pod that has lost its volume can return as a new replica.
 apiVersion: v1
 kind: Service
 metadata:
@@ -21,23 +22,39 @@ metadata:
   name: kvd
 spec:
   selector: {app.kubernetes.io/name: kvd}
+  sessionAffinity: ClientIP # a SCAN cursor is valid only at one replica, and a client may use several connections
+  sessionAffinityConfig:
+    clientIP: {timeoutSeconds: 86400}
   ports:
   - {name: http, port: 8000}
   - {name: redis, port: 6379}
 ---
+# Each pod reads the file of its name. To replace a replica, change that file as deploy/README.md says.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: kvd
+  name: kvd-replicas
 data:
-  KVD_MEMBER: >-
-    1=kvd-1.kvd-peers:7000,kvd-1.kvd-peers:8000
-    2=kvd-2.kvd-peers:7000,kvd-2.kvd-peers:8000
-    3=kvd-3.kvd-peers:7000,kvd-3.kvd-peers:8000
-  # An empty volume means lost data. For the first start only, the ConfigMap kvd-founding overrides this.
-  KVD_FORBID_FOUNDING: "true"
+  kvd-1.toml: |
+    id = 1
+    member = ["1=kvd-1.kvd-peers:7000,kvd-1.kvd-peers:8000",
+              "2=kvd-2.kvd-peers:7000,kvd-2.kvd-peers:8000",
+              "3=kvd-3.kvd-peers:7000,kvd-3.kvd-peers:8000"]
+    forbid-founding = true
+  kvd-2.toml: |
+    id = 2
+    member = ["1=kvd-1.kvd-peers:7000,kvd-1.kvd-peers:8000",
+              "2=kvd-2.kvd-peers:7000,kvd-2.kvd-peers:8000",
+              "3=kvd-3.kvd-peers:7000,kvd-3.kvd-peers:8000"]
+    forbid-founding = true
+  kvd-3.toml: |
+    id = 3
+    member = ["1=kvd-1.kvd-peers:7000,kvd-1.kvd-peers:8000",
+              "2=kvd-2.kvd-peers:7000,kvd-2.kvd-peers:8000",
+              "3=kvd-3.kvd-peers:7000,kvd-3.kvd-peers:8000"]
+    forbid-founding = true
 ---
-# Draining nodes never takes the quorum.
+# An eviction, by a drain or for an upgrade, is refused while another pod is not ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -53,10 +70,13 @@ metadata:
   name: kvd
 spec:
   serviceName: kvd-peers
-  replicas: 3 # the founders in KVD_MEMBER; changing this number does not change the membership
-  ordinals: {start: 1} # replica ids start at 1
+  replicas: 3 # one for each file of kvd-replicas; changing this number does not change the membership
+  ordinals: {start: 1} # like the ids of the founders
   podManagementPolicy: Parallel # no pod becomes ready without a quorum
-  minReadySeconds: 10
+  # A rolling update would delete a pod while another is down, because it ignores the disruption budget.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null # removes the default from a StatefulSet that exists
   selector:
     matchLabels: {app.kubernetes.io/name: kvd}
   template:
@@ -82,14 +102,13 @@ spec:
       containers:
       - name: kvd
         image: kvd # replace with the image that you have built from deploy/compose/Dockerfile and pushed
-        args: [start]
-        envFrom: # the later one wins
-        - configMapRef: {name: kvd}
+        args: [start, --config, /replicas/$(POD_NAME).toml]
+        envFrom: # for the first start only, this overrides forbid-founding; later, an empty volume means lost data
         - configMapRef: {name: kvd-founding, optional: true}
         env:
-        - name: KVD_ID
+        - name: POD_NAME
           valueFrom:
-            fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            fieldRef: {fieldPath: metadata.name}
         - {name: KVD_DIR, value: /data/kvd} # the root of a volume may hold lost+found
         - {name: KVD_LISTEN_PEERS, value: ":7000"}
         - {name: KVD_LISTEN_CLIENTS, value: ":8000"}
@@ -126,8 +145,11 @@ spec:
           capabilities: {drop: [ALL]}
         volumeMounts:
         - {name: data, mountPath: /data}
+        - {name: replicas, mountPath: /replicas, readOnly: true}
         - {name: secrets, mountPath: /secrets, readOnly: true} # without subPath, so that changes reach kvd
       volumes:
+      - name: replicas
+        configMap: {name: kvd-replicas}
       - name: secrets
         secret: {secretName: kvd, defaultMode: 0440}
   volumeClaimTemplates:
