@@ -115,10 +115,11 @@ func TestEngineTrustsTheCacheOnlyAfterACleanStop(t *testing.T) {
 		f.set(Faults{})
 		check(f.t, engine.Close())
 
+		// This round reuses the pages of the failed commit. A further one would move the keys away from them.
 		saveAndStop(round)
-		saveAndStop(round + 1)
+		f.expect(round, "after a clean stop")
 		f.reboot()
-		f.expect(round+1, "after a reboot")
+		f.expect(round, "after a reboot")
 	})
 }
 
