@@ -231,7 +231,11 @@ func (f *forwarder) awaitAnswers(ctx context.Context, p *pending) {
 	defer cancel()
 	unanswered := func() bool {
 		holds := make(chan bool, 1)
-		_, err := f.caller.execute(ctx, request{kind: requestInspect, inspect: func(*replica.Replica) { holds <- p.holdsProposals() }})
+		_, err := f.caller.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) {
+			// Without a successor, only this disk has the log time that the replica has recorded when it resigned.
+			s := r.Core().Status()
+			holds <- p.holdsProposals() || (s.Leader == 0 && s.Persisted < s.Last.Index)
+		}})
 		return err == nil && <-holds
 	}
 	// The last pause lets the answers to forwarded writes leave.

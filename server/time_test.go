@@ -161,3 +161,27 @@ func TestCommandIsNotOlderThanItsCall(t *testing.T) {
 		}
 	})
 }
+
+// No other replica keeps the time meanwhile, and with a distant deadline, the regular records are far apart.
+func TestShutdownOfASoleVoterKeepsTheLogTime(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const idle = 10 * time.Second
+		clock := func(s *Server) time.Duration {
+			status, err := s.Status(l.within(time.Second))
+			l.must(err)
+			return time.Duration(status.Clock) * s.Tick()
+		}
+
+		s := l.start(1, foundedBy(1))
+		l.submit(s, kv.Command{Op: kv.OpPut, Key: []byte("k"), TTL: uint64(time.Hour / s.Tick())})
+		for restart := range 5 {
+			time.Sleep(idle)
+			before := clock(s)
+			l.must(s.Shutdown(l.within(time.Minute)))
+			s = l.start(1, foundedBy(1))
+			if after := clock(s); after < before-s.Tick() {
+				t.Fatalf("restart %d has set the log time back from %v to %v", restart+1, before, after)
+			}
+		}
+	})
+}

@@ -58,8 +58,8 @@ func (c *timeRecordCheck) afterTurn() {
 	case c.lateSince == 0:
 		c.lateSince = s.Clock
 	case s.Clock > c.lateSince && last < c.neededTime:
-		c.fail(PropertyLogTime, "a peer has restarted with a clock that is at least %d ticks behind, and it leaves it so, "+
-			"although something is due at %d", c.neededTime-last, timer.due)
+		c.fail(PropertyLogTime, "a peer has started with a clock that is at least %d ticks behind, and it appends no entry "+
+			"to correct that, although something is due at %d", c.neededTime-last, timer.due)
 	case s.Clock > c.lateSince:
 		c.fail(PropertyLogTime, "its clock shows %d and its last entry %d, so a restart would delay what is due at %d by more "+
 			"than %d ticks", s.Clock, last, timer.due, allowed)

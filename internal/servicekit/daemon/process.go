@@ -165,8 +165,12 @@ const (
 // Some clients resend a command if its connection breaks. So if the drain runs out of time, the replica stops before the
 // connections do, and the remaining commands are answered with its errors.
 func (p *Process) shutdown() error {
-	if err := p.resign(); err != nil {
-		return p.abort(err)
+	// A sole voter leads until the drain has ended, because no other replica could answer the requests in flight.
+	sole := p.isSoleVoter()
+	if !sole {
+		if err := p.resign(); err != nil {
+			return p.abort(err)
+		}
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime+answerTime)
@@ -177,6 +181,10 @@ func (p *Process) shutdown() error {
 	var drainErr, closeErr error
 	select {
 	case drainErr = <-drained:
+		if sole {
+			p.stopFrontend()
+			closeErr = p.resign() // which records the log time
+		}
 	case <-time.After(drainTime):
 		p.stopFrontend()
 		closeErr = p.Replica.Close()
@@ -188,17 +196,18 @@ func (p *Process) shutdown() error {
 	return errors.Join(p.Kill(), closeErr)
 }
 
-// resign transfers leadership, or gives up after resignTime. A sole voter keeps it, because no other replica could answer
-// the requests in flight.
-func (p *Process) resign() error {
+func (p *Process) isSoleVoter() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), resignTime)
 	defer cancel()
 	s, err := p.Replica.Status(ctx)
-	if err == nil && len(s.Configuration.Voters) == 1 && len(s.Configuration.Outgoing) == 0 {
-		return nil
-	}
+	return err == nil && len(s.Configuration.Voters) == 1 && len(s.Configuration.Outgoing) == 0
+}
 
-	err = p.Replica.Resign(ctx)
+// resign transfers leadership, or gives up after resignTime.
+func (p *Process) resign() error {
+	ctx, cancel := context.WithTimeout(context.Background(), resignTime)
+	defer cancel()
+	err := p.Replica.Resign(ctx)
 	if ctx.Err() != nil { // the other replicas hold an election instead
 		return nil
 	}

@@ -33,6 +33,7 @@ const peersAt, httpAt, redisAt = "10.0.0.1:7000", "10.0.0.1:8000", "10.0.0.1:637
 type lone struct {
 	*Process
 	t       *testing.T
+	dir     string
 	machine *slowStore
 	clients *streams.Host
 }
@@ -43,6 +44,9 @@ type slowStore struct {
 	pause atomic.Int64
 }
 
+// Due implements replica.Timed.
+func (s *slowStore) Due() (uint64, []byte) { return s.StateMachine.(replica.Timed).Due() }
+
 func (s *slowStore) Apply(index, now uint64, command, reply []byte) []byte {
 	time.Sleep(time.Duration(s.pause.Load()))
 	return s.StateMachine.Apply(index, now, command, reply)
@@ -52,8 +56,10 @@ func startLone(t *testing.T, logger *slog.Logger) *lone {
 	network := streams.New(streams.Options{Delay: 100 * time.Microsecond})
 	host := network.NewHost(0, "replica")
 	l := &lone{t: t, machine: &slowStore{StateMachine: kv.New(kv.DefaultLimits())}, clients: network.NewHost(1, "clients")}
-	running, err := server.Start(server.Config{ID: 1, Cluster: 1, Dir: t.TempDir(), Machine: l.machine, Logger: logger,
-		Founding: []core.Member{{ID: 1, Address: peersAt + " " + httpAt}}, Listener: host.Listen(peersAt), SegmentBytes: 1 << 20})
+	l.dir = t.TempDir()
+	running, err := server.Start(server.Config{ID: 1, Cluster: 1, Dir: l.dir, Machine: l.machine, Logger: logger,
+		Founding: []core.Member{{ID: 1, Address: peersAt + " " + httpAt}}, Listener: host.Listen(peersAt), SegmentBytes: 1 << 20,
+		TrustNetwork: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,6 +342,36 @@ func TestLivenessProbeFailsWhileTheReplicaIsStuck(t *testing.T) {
 			if r, err := http.ReadResponse(in, nil); err != nil || r.StatusCode != want {
 				t.Errorf("%+v, error %v; want status %d", r, err, want)
 			}
+		}
+	})
+}
+
+// A key's time to live must not start again with the next process.
+func TestShutdownOfASoleVoterKeepsTheLogTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		l := startLone(t, discard)
+		ttl := uint64(time.Hour / l.Replica.Tick())
+		_, err := l.Replica.Submit(t.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("k"), TTL: ttl}))
+		must(err)
+		time.Sleep(10 * time.Second)
+		before, err := l.Replica.Status(t.Context())
+		must(err)
+		must(l.shutdown())
+
+		next, err := server.Start(server.Config{ID: 1, Cluster: 1, Dir: l.dir, Machine: kv.New(kv.DefaultLimits()), Logger: discard,
+			Listener: l.clients.Listen("10.0.0.2:7000"), SegmentBytes: 1 << 20, TrustNetwork: true})
+		must(err)
+		defer next.Close()
+		after, err := next.Status(t.Context())
+		must(err)
+		if after.Clock+1 < before.Clock {
+			t.Errorf("the restart has set the log time back from %d to %d", before.Clock, after.Clock)
 		}
 	})
 }
