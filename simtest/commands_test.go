@@ -30,11 +30,12 @@ func TestPrintedCommandsRepeatTheFailure(t *testing.T) {
 		{"TestMistakenMachine", "merge", "Restore keeps old state", []string{"SEAWORTHY_BASE=700"}, 2, false},
 		{"TestMistakenMachine", "second-call", "invariant violated: always", []string{"SEAWORTHY_SEEDS=1", "SEAWORTHY_BASE=700"}, 2, false},
 		{"TestMistakenMachine", "host", "the name of this host", []string{"SEAWORTHY_SEEDS=1"}, 1, false},
+		{"FuzzTable", "merge", "Restore keeps old state", nil, 1, false},
 		{"TestLeases", "local", `depends\s+on\s+the\s+clock`, []string{"SEAWORTHY_SEEDS=1"}, 1, false},
 		{"TestLeases", "local-leaked", `depends\s+on\s+the\s+clock`, []string{"SEAWORTHY_SEEDS=1", "SEAWORTHY_FAKE_CLOCK=1"}, 1, false},
 		{"TestMistakenWorkload", "logic", "wrong reply", []string{"SEAWORTHY_SEEDS=1"}, 2, true},
 	} {
-		t.Run(c.mistake, func(t *testing.T) {
+		t.Run(c.test+"/"+c.mistake, func(t *testing.T) {
 			if c.slow {
 				testsize.Slow(t)
 			}

@@ -57,32 +57,50 @@ func isIn(g watchdog.Goroutine, functions []string) bool {
 	return slices.ContainsFunc(g.Frames, func(f watchdog.Frame) bool { return slices.Contains(functions, f.Function) })
 }
 
-// persistent calls find until it returns "", but at most polls times, and returns its last result. A goroutine may have been
-// told to stop, and not have ended yet.
-func persistent(polls int, find func() string) string {
+// persistent calls find until it returns "" or about two seconds have passed, and returns its last result. A goroutine may
+// have been told to stop, and not have ended yet. One of goleveldb waits for a second after Close.
+func persistent(find func() string) string {
+	const polls, pause = 200, 10 * time.Millisecond
 	found := find()
 	for n := 1; n < polls && found != ""; n++ {
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(pause)
 		found = find()
 	}
 	return found
 }
 
-// otherGoroutine describes a goroutine that may run the user's code before the caller's test continues, or returns "".
+// lastingGoroutine is the ID of the last goroutine for which otherGoroutine has waited in vain. Later tests do not wait for it.
+var lastingGoroutine string
+
+// otherGoroutine describes a goroutine that may run the user's code before the caller's test continues, or returns "". The
+// caller must have the process to itself.
 func otherGoroutine() string {
-	const polls = 30
-	return persistent(polls, func() string {
-		for _, g := range watchdog.All()[1:] {
-			switch {
-			case len(g.Frames) == 0 || isIn(g, harmlessFunctions) || isIn(g, lockingFunctions):
-			case g.Blocked() && slices.Contains(waitingFunctions, g.Frames[0].Function):
-			case strings.HasSuffix(g.State, "(durable)"): // It has stayed in a bubble, whose clock has stopped.
-			default:
+	if g := watchdog.Find(lastingGoroutine); mayRun(g) {
+		return describe(g)
+	}
+	return persistent(func() string {
+		lastingGoroutine = ""
+		for _, g := range watchdog.All() {
+			if mayRun(g) {
+				lastingGoroutine = g.ID
 				return describe(g)
 			}
 		}
 		return ""
 	})
+}
+
+// mayRun reports whether g may run the user's code while the calling test has the process to itself.
+func mayRun(g watchdog.Goroutine) bool {
+	switch {
+	case len(g.Frames) == 0 || g.ID == watchdog.Self():
+	case isIn(g, harmlessFunctions) || isIn(g, lockingFunctions):
+	case g.Blocked() && slices.Contains(waitingFunctions, g.Frames[0].Function):
+	case strings.HasSuffix(g.State, "(durable)"): // It has stayed in a bubble, whose clock has stopped.
+	default:
+		return true
+	}
+	return false
 }
 
 // describe returns the function with which a goroutine has started, and its current line. For a test, that is the user's.
@@ -116,10 +134,9 @@ func (o *offspring) track(f func()) {
 	pprof.Do(context.Background(), pprof.Labels("simtest", o.label), func(context.Context) { f() })
 }
 
-// survivor describes a goroutine that is still there after about a second, or returns "".
+// survivor describes a goroutine that does not end, or returns "".
 func (o *offspring) survivor() string {
-	const polls = 100
-	return persistent(polls, func() string {
+	return persistent(func() string {
 		for _, g := range watchdog.All() {
 			if slices.Contains(o.parents, g.Parent) && !isIn(g, harmlessFunctions) {
 				return describe(g)

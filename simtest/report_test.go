@@ -322,7 +322,11 @@ func TestStuckCodeIsReported(t *testing.T) {
 				}
 			}
 			t.Parallel()
-			user{t, c.test, c.mistake}.fails([]string{timeout, "GOMAXPROCS=1"}, c.headline, c.frame, repeat)
+			u, env := user{t, c.test, c.mistake}, []string{timeout, "GOMAXPROCS=1"}
+			report := u.fails(env, c.headline, c.frame, repeat)
+			if c.mistake == "deadlock" {
+				u.repeats(report, 1, c.headline, env...)
+			}
 		})
 	}
 }

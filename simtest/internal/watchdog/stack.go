@@ -71,7 +71,7 @@ func (f Frame) inHarness() bool {
 	return strings.HasPrefix(f.Function, module) && !strings.Contains(f.At, "_test.go:")
 }
 
-// All returns all goroutines, beginning with the calling one. It stops the world for a moment.
+// All returns all goroutines. It stops the world for a moment.
 func All() (goroutines []Goroutine) {
 	for size := 1 << 20; ; size *= 4 {
 		dump := make([]byte, size)
