@@ -31,7 +31,7 @@ var subjects = []subject{
 		"Apply of the founding configuration after a restart", "Restore of an older state after a restart",
 		"Restore after a first start", "Restore after Apply", "Restore of an older state after Apply",
 		"Apply after Persist with a failed Write", "Apply after Persist with a failed Close", "Apply overlaps Persist",
-		"Restore after Snapshot", "Persist after Restore"}},
+		"Restore after Snapshot"}},
 	{"batching-fsm", hashicorpPage, fsmKind{batching: true}, []string{"Apply of the founding configuration after a first start"}},
 	{"fsm-without-restore", hashicorpPage, fsmKind{noRestoreOnStart: true}, []string{"Apply of old entries after a restart"}},
 	{"regular", dragonboatPage, regular, []string{"Update after a restart", "RecoverFromSnapshot after a restart"}},
