@@ -142,7 +142,8 @@ func (p *Process) Answered(tag uint64) {
 		q.closed = true
 		p.requests.proposals[tag] = q
 	case q.refusal != core.RefusedNone:
-		p.fail(trueOutcomes, success+"the core has refused it: %v", tag, q.refusal)
+		p.fail(trueOutcomes, success+"the core has refused it: %v. If the host has forwarded the request, only the leader "+
+			"calls Answered", tag, q.refusal)
 	case len(q.entries) == 0:
 		p.fail(trueOutcomes, success+"the core has not accepted it", tag)
 	default:

@@ -25,9 +25,19 @@ const TemporaryFlag = "-X " + module + "/internal/cmdline.temporary=true"
 func Program(name string) string {
 	p := process{invokedAs: os.Args[0], version: buildinfo.Version(), temporary: temporary != ""}
 	if info, ok := debug.ReadBuildInfo(); ok {
-		p.mainPackage, p.mainModule = info.Path, info.Main.Path
+		p.mainPackage = info.Path
+		p.mainModule = workingModule(info)
 	}
 	return p.program(name)
+}
+
+// workingModule returns the module in which the go command may have run, or "" if that is another one. The module of a program
+// is replaced only if the program was built as a dependency.
+func workingModule(info *debug.BuildInfo) string {
+	if info.Main.Replace != nil {
+		return ""
+	}
+	return info.Main.Path
 }
 
 // process describes how a process was built and started.
