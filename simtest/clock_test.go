@@ -241,6 +241,9 @@ func TestLeases(t *testing.T) {
 			t.Cleanup(func() { close(s.stop) })
 			return s
 		}
+	case variant("staggered"):
+		testDuringSeeds(t, spec)
+		return
 	case variant("parallel"):
 		testInParallel(t, spec)
 		return
@@ -299,6 +302,21 @@ func testInParallel(t *testing.T, spec simtest.Spec[*leases]) {
 			simtest.Machine(t, spec)
 		})
 	}
+}
+
+// testDuringSeeds starts a test of spec when the seeds of another have begun.
+func testDuringSeeds(t *testing.T, spec simtest.Spec[*leases]) {
+	begun := make(chan struct{})
+	t.Run("first", func(t *testing.T) {
+		t.Parallel()
+		simtest.Machine(t, spec)
+		close(begun)
+	})
+	t.Run("second", func(t *testing.T) {
+		t.Parallel()
+		<-begun
+		simtest.Machine(t, spec)
+	})
 }
 
 // setUpAndCleanUp creates two directories, of which the test's clean-up removes one, and the returned function the other. It
@@ -417,11 +435,19 @@ func TestPassSaysWhatTheFakeClockHasTested(t *testing.T) {
 // The seeds of one test must get neither the zone nor the pooled channels of another's fake clock.
 func TestParallelTestsTakeTurnsOnTheFakeClock(t *testing.T) {
 	t.Parallel()
-	cmd := user{t, "TestLeases", "parallel-pool"}.command()
-	cmd.Args = append(cmd.Args, "-test.parallel=4")
-	out, err := cmd.CombinedOutput()
-	if err != nil || strings.Count(string(out), "also in other time zones") != 3 {
-		t.Errorf("want three passes in other zones, got %v:\n%s", err, out)
+	for _, c := range []struct {
+		mistake, accept, says string
+		passes                int
+	}{
+		{"parallel-pool", "", "also in other time zones", 3},
+		{"staggered-pool", "time-zone", "decades later got the same results", 2},
+	} {
+		cmd := user{t, "TestLeases", c.mistake}.command("ACCEPT=" + c.accept)
+		cmd.Args = append(cmd.Args, "-test.parallel=4")
+		out, err := cmd.CombinedOutput()
+		if err != nil || strings.Count(string(out), c.says) != c.passes {
+			t.Errorf("%s: want %d passes with %q, got %v:\n%s", c.mistake, c.passes, c.says, err, out)
+		}
 	}
 }
 

@@ -69,7 +69,7 @@ func persistent(find func() string) string {
 	return found
 }
 
-// lastingGoroutine is the ID of the last goroutine for which otherGoroutine has waited in vain. Later tests do not wait for it.
+// lastingGoroutine is the ID of the last goroutine that has outlasted the wait of otherGoroutine. Later tests do not wait for it.
 var lastingGoroutine string
 
 // otherGoroutine describes a goroutine that may run the user's code before the caller's test continues, or returns "". The
