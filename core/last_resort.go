@@ -3,8 +3,8 @@ package core
 // The last resort of a leader that is about to lose its quorum.
 //
 // A promotion waits until the learner has caught up, which can take minutes. Say that replica 1 leads {1, 2}, and 2 fails
-// permanently while learner 4 is applying the log. If 1 stepped down, no replica could ever be elected, although 1 and 4 have every
-// entry. So a leader that fails CheckQuorum first carries out its plan, if that leaves a working quorum. Here it appends
+// permanently while learner 4 is applying the log. If 1 stepped down, no replica could ever be elected, although 1 and 4 have
+// every entry. So a leader that fails CheckQuorum first carries out its plan, if that leaves a working quorum. Here it appends
 // {1, 2, 4}, which takes effect at once, and commits that entry with 4.
 //
 // # Why this is safe

@@ -17,10 +17,10 @@ import (
 //
 // The drill "last-resort" arranges it. For example, replica 1 leads {1, 2, 3}:
 //
-//	step                                                   configuration
-//	voter 3 is demoted, which leaves an even number        {1, 2}, learner 3
-//	its state machine stalls, and its promotion is planned {1, 2}, learner 3, who is to be promoted
-//	half of the voters crash, here only 2                  {1, 2, 3} must be committed in the same term
+//	step                                                     configuration
+//	voter 3 is demoted, which leaves an even number          {1, 2}, learner 3
+//	its state machine stalls, and its promotion is planned   {1, 2}, learner 3, and a plan to promote it
+//	half of the voters crash, here only 2                    {1, 2, 3} must be committed in the same term
 //
 // The state machine stays stalled until the deadline, so no ordinary promotion can pass the drill.
 
@@ -53,7 +53,7 @@ func (d *driller) drillLastResort() drillEnd {
 		return drillAbandoned("a demotion was not committed in time")
 	}
 
-	const stalledTimeouts = 2*drillTimeouts + lastResortTimeouts + 1 // longer than all the waits below
+	const stalledTimeouts = 2*drillTimeouts + lastResortTimeouts + 1 // longer than commitChange and the crash together
 	d.stallMachine(learner, stalledTimeouts)
 	defer d.await(stalledTimeouts, func() bool { return !learner.applier.stalled(d.world) })
 
