@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -77,10 +78,15 @@ func TestPeriodicTimersPass(t *testing.T) {
 // The simulator stops an endless timer at the leader, so that the run can end. It then remains due at the followers.
 func TestStoppedTimerIsNotOverdue(t *testing.T) {
 	next := schedule(func(_, now uint64) uint64 { return now + 1 })
-	r := sim.Run(&sim.Options{Seed: 511, Workload: func() sim.Workload { return next }})
-	if r.Scenario.Drill != "calm" {
-		t.Fatalf("the seed draws the drill %q; choose one that draws calm", r.Scenario.Drill)
+	const seed = 511
+	everything, err := sim.ParseFocus("")
+	if err != nil {
+		t.Fatal(err)
 	}
+	s := sim.Draw(choice.New(seed), everything)
+	s.Drill = "calm"
+
+	r := sim.Run(&sim.Options{Seed: seed, Scenario: &s, Workload: func() sim.Workload { return next }})
 	if r.Failure != nil {
 		t.Errorf("the failure is %+v", r.Failure)
 	}
