@@ -1,5 +1,11 @@
 package core
 
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
 // The last resort of a leader that is about to lose its quorum.
 //
 // A promotion waits until the learner has caught up, which can take minutes. Say that replica 1 leads {1, 2}, and 2 fails
@@ -27,14 +33,21 @@ package core
 // # Limits
 //
 // One more voter restores a quorum only if exactly half of the voters are active. The quorum then keeps its size, so the step
-// does no harm if the silent voters return. It cannot help if the leader itself fails, or if the plan needs a joint
-// configuration, as when it also drops a voter.
+// does no harm if the silent voters return. The learner must respond and still store entries, and commits wait until it has
+// the whole log. The step cannot help if the leader itself fails, during a leadership transfer, before the plan is committed, or if
+// the plan needs a joint configuration, as when it also drops a voter.
 
 // maybePromoteToKeepQuorum is called when this leader fails CheckQuorum. It carries out the plan if that is allowed and leaves
-// a working quorum, whether or not the learner has caught up.
+// a working quorum, whether or not the learner has applied the log.
 func (r *Raft) maybePromoteToKeepQuorum(out *Ready) {
 	c := r.latestConfiguration()
 	if len(c.Planned) == 0 || c.IsJoint() || r.changeRefused() != RefusedNone {
+		return
+	}
+
+	// With more than two voters, the silent ones may be cut off only from this leader, and could then elect another. A learner
+	// that still needs minutes to store the log would keep this leader in place for that long, without a commit.
+	if len(c.Voters) > 2 && r.learnerLacksCommitted() {
 		return
 	}
 
@@ -42,4 +55,11 @@ func (r *Raft) maybePromoteToKeepQuorum(out *Ready) {
 	if r.mayContinuePlan(&next) {
 		r.appendConfiguration(next, out)
 	}
+}
+
+// learnerLacksCommitted reports whether a learner whose promotion is planned has not stored all committed entries.
+func (r *Raft) learnerLacksCommitted() bool {
+	return slices.ContainsFunc(r.lead.peers, func(p progress.Progress) bool {
+		return r.latestConfiguration().Promotes(p.ID) && p.Match < r.log.commitIndex
+	})
 }

@@ -122,3 +122,23 @@ func TestVoterOfLastResortServesOnlyOnceItHasCaughtUp(t *testing.T) {
 		t.Errorf("the preferred voter has the status %+v", c.replicas[id].Status())
 	}
 }
+
+// The leader has lost only its links to voters 3 and 4, and the learner is far from having the log.
+func TestLastResortDoesNotPreventAnElection(t *testing.T) {
+	c := newLoadedCluster(t, 4, 1000)
+	id := c.replace(0, 2*steadyLoad)
+	c.run(3)
+	getsNoEntries := func(m *Message) bool { return m.To == id && len(m.AppendEntries.Entries) > 0 }
+	c.cut = getsNoEntries
+	c.runUntil(3, func() bool { return false })
+
+	farSide := func(r ReplicaID) bool { return r == 3 || r == 4 }
+	c.cut = func(m *Message) bool {
+		return getsNoEntries(m) || (m.From == 1 && farSide(m.To)) || (m.To == 1 && farSide(m.From))
+	}
+	old := c.replicas[1]
+	steppedDown := c.runUntil(15, func() bool { return old.role != RoleLeader })
+	if !steppedDown || c.members(1).Votes(id) {
+		t.Errorf("replica 1 is a %v with the configuration %+v", old.role, c.members(1))
+	}
+}
