@@ -107,7 +107,8 @@ func (r *Replica) noteStartedPeer(m *core.Message) {
 
 	started := false
 	r.core.Peers(func(p *progress.Progress) {
-		started = started || (p.ID == m.From && p.Boot < m.Boot)
+		// The leader does not note the boot of a wiped peer, and such a peer never leads.
+		started = started || (p.ID == m.From && p.Boot < m.Boot && !p.Lost)
 	})
 	if !started {
 		return

@@ -183,3 +183,21 @@ func TestOneTimeRecordIsInFlight(t *testing.T) {
 		t.Errorf("%d records, the last after %d ticks; want one after %d", last-before.Last.Index, age, second/4)
 	}
 }
+
+// A leader never notes the boot of a peer that it has excluded, so each response would look like the first.
+func TestExcludedPeerCausesNoRecords(t *testing.T) {
+	c := newTimedCluster(t, 3, 24*3600*second, Options{})
+	c.run(second)
+	wiped := newHost(t, 3, 3, Options{})
+	wiped.sm.alarm = c.alarm
+	c.hosts[2] = wiped
+	c.run(second)
+	c.restart(wiped, false)
+
+	leader := c.leader().replica.Core()
+	before := leader.Status().Last.Index
+	c.run(10 * second)
+	if records := leader.Status().Last.Index - before; records > 1 {
+		t.Errorf("the leader has written %d records in ten seconds", records)
+	}
+}
