@@ -117,8 +117,9 @@ func (k *handshaker) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 	if k.published.membership().has(h.From) {
 		same, err := k.dir.RecordPeer(h.From, h.Life)
 		switch {
-		// A voter with a full disk must admit its replacement. It keeps the ID in memory, and Admit warns of that.
-		case err != nil && !errors.Is(err, vfs.ErrFull):
+		// A voter with a full disk must admit its replacement. It keeps the ID in memory, and Admit warns of that. An empty
+		// replica must not, because a founding relies on the record; see founding.go.
+		case err != nil && (!errors.Is(err, vfs.ErrFull) || k.published.isEmpty()):
 			k.logger.ErrorContext(cause.FileNotWritten.Context(), "cannot write the identity file", "error", err)
 			return transport.RefusedIdentity
 		case !same:

@@ -122,3 +122,19 @@ func TestVotersWithFullDisksAdmitANewMember(t *testing.T) {
 		}
 	})
 }
+
+// A founder that could not record the others would accept them again after they had lost their disks.
+func TestFounderWithAFullDiskDelaysTheFounding(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		full := new(atomic.Bool)
+		t.Cleanup(system.Mount(l.dirOf(1), fullSystem{full: full}))
+		l.start(1)
+		full.Store(true)
+		l.start(2)
+		l.wantNoService(l.start(3))
+
+		full.Store(false)
+		l.submit(l.servers[3], put("k", "v"))
+	})
+}
