@@ -38,7 +38,8 @@ func inCrowded(t *testing.T, test func(*testing.T, *crowded)) {
 		host, machine := network.NewHost(0, "replica"), kv.New(kv.DefaultLimits())
 		changes := kvserver.NewChanges(machine)
 		s, err := server.Start(server.Config{ID: 1, Cluster: 1, Dir: t.TempDir(), Machine: machine, SegmentBytes: 4 << 20,
-			Founding: []core.Member{{ID: 1, Address: "10.0.0.1:7000 " + httpAt}}, Listener: host.Listen("10.0.0.1:7000")})
+			Founding: []core.Member{{ID: 1, Address: "10.0.0.1:7000 " + httpAt}}, Listener: host.Listen("10.0.0.1:7000"),
+			TrustNetwork: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 )
 
@@ -39,6 +40,9 @@ func (c *bubbleCluster) startAll(s *Service[[]string], members ...int) {
 	}
 	time.Sleep(settleTime)
 }
+
+// foundWithAMajority lets two of three founders begin, as v0.10.0 did. Its clusters may have a founder that has never run.
+func foundWithAMajority(env *serverenv.Env) { env.GuardsFounding = true }
 
 func (c *bubbleCluster) buy() {
 	c.t.Helper()
@@ -79,6 +83,7 @@ func TestEditedNewKeepsHistory(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newBubbleCluster(t, 1, 3)
 				c.held = test.held
+				c.prepare = foundWithAMajority
 				c.startAll(hallOf("a", "b", test.lastSeat), 0, 1)
 				c.buy()
 				if !test.inLog {
@@ -186,6 +191,7 @@ func TestMemberWithoutALogGetsTheSnapshot(t *testing.T) {
 				c := newBubbleCluster(t, 1, 3)
 				c.held = true
 				c.earlier = true
+				c.prepare = foundWithAMajority
 				c.startAll(hallOf("a", "b"), 0, 1)
 				c.buy()
 				time.Sleep(settleTime)

@@ -199,7 +199,7 @@ func TestNewCommandWithoutANewVersion(t *testing.T) {
 	old := ordersBuild[int, int8](1, "mark")
 	next := ordersBuild[int, int8](1, "mark", "new")
 	c := newTrio(t)
-	c.run(old, 0, 1)
+	c.launch(old, 0, 1)
 	c.run(next, 2)
 	eventually(t, "the end of the first start", c.at[2].hasSettled)
 	c.await(2, "lacks it", "POST /v1/call/new", "{}")
@@ -234,7 +234,8 @@ func countingUndated() runFunc {
 func TestFirstCommandHasADateWithoutTheLastFounder(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
-	c.run(countingUndated(), 0, 1)
+	c.run(countingUndated(), 0, 1, 2)
+	c.stops[2]()
 	c.await(0, "200", "POST /v1/call/stamp", "")
 	c.run(countingUndated(), 2)
 	c.await(2, "200 0", "POST /v1/call/stamp", "")

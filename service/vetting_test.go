@@ -55,6 +55,7 @@ func TestAbsentMemberHalts(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					cluster := newBubbleCluster(t, 1, 3)
 					cluster.held = held
+					cluster.prepare = foundWithAMajority
 					cluster.run(c.old, 0, 1)
 					if !c.joiner {
 						cluster.run(c.old, 2)
@@ -202,6 +203,7 @@ func TestLateMemberLosesNothing(t *testing.T) {
 		const argument = `{"B":168}`
 		next := buildOf[bothAB](2)
 		c := newBubbleCluster(t, 1, 3)
+		c.prepare = foundWithAMajority
 		c.run(buildOf[justA](1), 0, 1)
 		c.run(next, 1, 2) // member 2 knows no earlier schema
 		c.post(0, "/v1/leader?to=1", "")

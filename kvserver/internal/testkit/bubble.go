@@ -43,7 +43,7 @@ func StartBubble(t *testing.T, machines ...replica.StateMachine) *Bubble {
 			return conn, nil
 		}
 		s, err := server.Start(server.Config{ID: m.ID, Cluster: 1, Dir: testsize.TempDir(t), Founding: members,
-			Machine: machines[i], Listener: host.Listen(m.Address), Dial: dial, LeaseDriftPPM: 1000})
+			Machine: machines[i], Listener: host.Listen(m.Address), Dial: dial, TrustNetwork: true, LeaseDriftPPM: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
