@@ -129,27 +129,6 @@ func NewHTTPServer(h http.Handler, logger *slog.Logger) *http.Server {
 	}
 }
 
-// readyTimeout is how long a replica waits to catch up before it reports readiness anyway, because its peers may be
-// started only after that report.
-const readyTimeout = 30 * time.Second
-
-// ready waits until the replica has caught up, and returns false after readyTimeout. This makes a rolling restart wait
-// for each replica in turn.
-func (p *Process) ready(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	for ctx.Err() == nil {
-		if p.Replica.Barrier(ctx) == nil {
-			return true
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-	return false
-}
-
 // Each step of a shutdown has its own time, so that a slow one cannot use up that of the next.
 const (
 	// resignTime bounds the leadership transfer, which the core aborts after one election timeout.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -168,20 +169,26 @@ func (o *startOptions) printConfig(cmd *cobra.Command) error {
 
 // serve runs until a stop signal arrives or the replica fails. SIGHUP reloads the settings.
 func (o *startOptions) serve(cmd *cobra.Command, p *Process, hangup <-chan os.Signal, logger *slog.Logger) error {
+	var ready atomic.Bool
 	go func() {
-		if !p.ready(cmd.Context()) && cmd.Context().Err() == nil {
-			logger.Warn("not ready yet: there is no leader, or this replica is still catching up")
+		if p.awaitReady(cmd.Context(), logger) {
+			ready.Store(true)
+			notify("READY=1")
 		}
-		notify("READY=1")
 	}()
 	for {
 		select {
 		case <-hangup:
-			notify("RELOADING=1")
+			started := ready.Load() // otherwise the end of the reload would also end the start
+			if started {
+				notify("RELOADING=1")
+			}
 			if err := o.reload(cmd.Context(), cmd, p, logger); err != nil {
 				logger.Error("the reload has failed for some settings, which keep their values", "error", err)
 			}
-			notify("READY=1")
+			if started {
+				notify("READY=1")
+			}
 		case <-cmd.Context().Done():
 			notify("STOPPING=1")
 			logger.Info("stopping; send a second signal to exit immediately")
