@@ -3,6 +3,7 @@ package redisapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -67,6 +68,11 @@ func (c *clientConn) page(from, end []byte, limit uint32) (items []kv.Item, next
 	ctx, cancel := c.context()
 	defer cancel()
 	r, err := c.execute(ctx, &kv.Command{Op: kv.OpScan, Key: from, End: end, Limit: limit})
+	return pageOf(r, err)
+}
+
+// pageOf converts the outcome of a scan.
+func pageOf(r *kv.Reply, err error) (items []kv.Item, next []byte, _ error) {
 	if err != nil {
 		return nil, nil, err
 	}
@@ -104,6 +110,10 @@ var errListingLarge = node.NewError("too_large", "there are too many keys for on
 type listing struct {
 	keys [][]byte
 	size int
+
+	start  []byte        // of the range
+	frozen *store.Frozen // the state of all pages, if there are several and the store can be frozen
+	paged  bool          // the first page has been read
 }
 
 func (c *clientConn) listKeys(args [][]byte) {
@@ -112,8 +122,8 @@ func (c *clientConn) listKeys(args [][]byte) {
 		return
 	}
 
-	var l listing
 	from, end := rangeFor(args[1])
+	l := listing{start: from}
 	rest, err := c.collect(&l, args[1], from, end, smallListingBytes)
 	if rest != nil {
 		c.share.Release() // of the last page
@@ -158,7 +168,7 @@ func (c *clientConn) collectRest(l *listing, pattern, from, end []byte) error {
 // collect adds the matching keys of a range to l. It returns the first one that would take l beyond sizeMax, or nil.
 func (c *clientConn) collect(l *listing, pattern, from, end []byte, sizeMax int) (rest []byte, err error) {
 	for {
-		items, next, err := c.page(from, end, 0)
+		items, next, err := c.listPage(l, from, end)
 		if err != nil {
 			return nil, err
 		}
@@ -178,6 +188,33 @@ func (c *clientConn) collect(l *listing, pattern, from, end []byte, sizeMax int)
 		}
 		from = next
 	}
+}
+
+// listPage reads the next page of a listing. If writes could come between the pages, a renamed key could be listed twice or
+// never. So once an ordinary read has shown that there are several pages, the listing begins again in a frozen state.
+func (c *clientConn) listPage(l *listing, from, end []byte) (items []kv.Item, next []byte, err error) {
+	if l.frozen != nil {
+		items, next, err = pageOf(l.frozen.Scan(from, end))
+		if !errors.Is(err, store.ErrOverdue) {
+			return items, next, err
+		}
+	}
+
+	items, next, err = c.page(from, end, 0)
+	several := !l.paged && next != nil
+	l.paged = true
+	if err != nil || (l.frozen == nil && !several) {
+		return items, next, err
+	}
+
+	ctx, cancel := c.context()
+	defer cancel()
+	frozen, err := c.server.service.Freeze(ctx, l.frozen)
+	if frozen == nil {
+		return items, next, err
+	}
+	*l = listing{start: l.start, frozen: frozen, paged: true}
+	return c.listPage(l, l.start, end)
 }
 
 func (c *clientConn) scanKeys(args [][]byte) {
