@@ -1,6 +1,7 @@
 package kvserver
 
 import (
+	"bufio"
 	"errors"
 	"net/http"
 	"slices"
@@ -80,5 +81,53 @@ func TestStatusPageShowsSecrets(t *testing.T) {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page has no %q:\n%s", want, page)
 		}
+	}
+}
+
+// A stream of events ends when its token is withdrawn, and one with another token goes on.
+func TestWithdrawnTokenEndsItsWatch(t *testing.T) {
+	t.Parallel()
+	var tokens atomic.Pointer[[]string]
+	tokens.Store(&[]string{"old", "new"})
+	urls, _ := start(t, 1, Options{Tokens: func() []string { return *tokens.Load() }})
+	watch := func(token string) *bufio.Scanner {
+		q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, urls[0]+"/v1/watch?key=ship", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.Close = true
+		q.Header.Set("Authorization", "Bearer "+token)
+		q.Header.Set("Accept", "text/event-stream")
+		r, err := http.DefaultClient.Do(q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = r.Body.Close() })
+		return bufio.NewScanner(r.Body)
+	}
+	delivers := func(lines *bufio.Scanner, value string) bool {
+		for lines.Scan() {
+			if strings.Contains(lines.Text(), value) {
+				return true
+			}
+		}
+		return false
+	}
+	put := func(value string) {
+		wantPrefix(t, "the write", testkit.Ask(t, urls[0], "PUT /v1/kv/ship", []string{"Authorization: Bearer new"}, value), "200")
+	}
+
+	withdrawn, kept := watch("old"), watch("new")
+	put("Fram")
+	if !delivers(withdrawn, "Fram") {
+		t.Fatal("the watch has ended while its token was valid")
+	}
+	tokens.Store(&[]string{"new"})
+	put("Maud")
+	if delivers(withdrawn, "Maud") {
+		t.Error("the withdrawn token has received a later change")
+	}
+	if !delivers(kept, "Maud") {
+		t.Error("the watch with the new token has ended")
 	}
 }

@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/pprof"
@@ -92,6 +93,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		web.WriteError(w, node.NewError("unauthorized",
 			`the header "Authorization: Bearer TOKEN" is missing, or its token is wrong`))
 		return
+	}
+	if h.node.NeedsToken() && strings.Contains(q.Header.Get("Accept"), web.EventsType) {
+		token, _ := tokenOf(q)
+		w = &streamWriter{ResponseWriter: w, node: h.node, token: token}
 	}
 	h.NameCluster(w)
 	switch next, matched := h.match(q); {
@@ -186,6 +191,26 @@ func tokenOf(q *http.Request) (_ []byte, ok bool) {
 	}
 	return []byte(token), true
 }
+
+// streamWriter ends a stream of server-sent events once its token is withdrawn. Other requests end by themselves, but a stream
+// would deliver data for ever. A client that has a new token resumes with it.
+type streamWriter struct {
+	http.ResponseWriter
+	node  *node.Node
+	token []byte
+}
+
+var errTokenWithdrawn = errors.New("the token of this stream has been withdrawn")
+
+func (w *streamWriter) Write(b []byte) (int, error) {
+	if strings.HasPrefix(w.Header().Get("Content-Type"), web.EventsType) && !w.node.Accepts(w.token) {
+		return 0, errTokenWithdrawn
+	}
+	return w.ResponseWriter.Write(b)
+}
+
+// Unwrap serves http.ResponseController.
+func (w *streamWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // noRoute distinguishes a wrong method from a wrong path.
 func (h *Handler) noRoute(w http.ResponseWriter, q *http.Request) {
