@@ -13,7 +13,7 @@ import (
 
 // A rolling restart goes on to the next replica when systemd is told that this one is ready. If this one cannot serve then,
 // the next restart takes away the majority. But a script that starts a whole cluster may likewise wait for each replica in
-// turn, and would wait for ever if the first one needed a leader to be ready.
+// turn, and would wait forever if the first one needed a leader to be ready.
 
 // readyTimeout is how long a replica tries to catch up before it checks whether it waits for replicas that are not started.
 const readyTimeout = 30 * time.Second

@@ -23,7 +23,7 @@ var ErrOverdue = errors.New("a key of the frozen state has expired")
 // because only a copy of keys in memory takes constant time.
 //
 // previous is nil, or the copy that has returned ErrOverdue. The new one keeps its clock, so that keys which expire all the time
-// cannot make the caller begin again for ever.
+// cannot make the caller begin again forever.
 func (s *Service) Freeze(ctx context.Context, previous *Frozen) (*Frozen, error) {
 	clock := s.clock()
 	if previous != nil {

@@ -193,7 +193,7 @@ func tokenOf(q *http.Request) (_ []byte, ok bool) {
 }
 
 // streamWriter ends a stream of server-sent events once its token is withdrawn. Other requests end by themselves, but a stream
-// would deliver data for ever. A client that has a new token resumes with it.
+// would deliver data forever. A client that has a new token resumes with it.
 type streamWriter struct {
 	http.ResponseWriter
 	node  *node.Node
