@@ -23,6 +23,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 )
 
 // leases grants the lease that a command names, unless it is held. The mistake chooses a variant, and most are correct.
@@ -182,6 +183,10 @@ func (s *leases) Apply(_, ticks uint64, command, reply []byte) []byte {
 	if variant("local") {
 		now = time.Now()
 	}
+	if variant("host") {
+		host, _ := os.Hostname()
+		reply = append(reply, host+" "...)
+	}
 
 	if variant("date") { // as if the command had a deadline, which no real clock reaches during a test
 		return fmt.Append(reply, s.grant(command, at, at, term), time.Now().Year() < 2070)
@@ -217,6 +222,9 @@ func (s *leases) Snapshot() io.WriterTo {
 
 func (s *leases) Restore(r io.Reader) error {
 	clear(s.Until)
+	if variant("forgetful") {
+		return nil
+	}
 	return json.NewDecoder(r).Decode(s)
 }
 
@@ -372,6 +380,7 @@ func TestDependenceOnTheZoneIsFound(t *testing.T) {
 	for _, c := range []struct{ mistake, tz string }{
 		{"zone", "UTC"}, {"zone", ""}, {"zone", ":Asia/Tokyo"}, {"evening", "UTC"},
 		{"zone-caller", "UTC"}, {"zone-ticker", "UTC"}, {"zone-asked", "UTC"},
+		{"zone-leaked-asked", "UTC"}, {"evening-finalized-asked", ":Asia/Tokyo"}, {"zone-logging-asked", ""},
 	} {
 		t.Run(c.mistake+"/"+c.tz, func(t *testing.T) {
 			t.Parallel()
@@ -381,9 +390,32 @@ func TestDependenceOnTheZoneIsFound(t *testing.T) {
 	}
 }
 
+func TestOtherFailureDoesNotHideTheHostName(t *testing.T) {
+	t.Parallel()
+	name, _ := os.Hostname()
+	if calls.NewHostName(name) == nil {
+		t.Skip("this host's name is not sought")
+	}
+	for mistake, other := range map[string]string{
+		"host-leaked":       "a goroutine outlives the state machine",
+		"host-panics-asked": "the clock is wrong",
+		"host-forgetful":    "incomplete snapshot",
+	} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			user{t, "TestLeases", mistake}.fails([]string{"SEAWORTHY_SEEDS=1"}, other, "it uses the name of this host")
+		})
+	}
+}
+
+func TestFailureListsWhatWasNotCompared(t *testing.T) {
+	t.Parallel()
+	user{t, "TestLeases", "forgetful"}.fails([]string{"SEAWORTHY_SEEDS=1"}, "incomplete snapshot", `not compared: stop \(chan`)
+}
+
 func TestFailureOnTheFakeClockIsReplayed(t *testing.T) {
 	t.Parallel()
-	for mistake, cause := range map[string]string{"local": "clock", "local-asked": "clock", "evening": "local"} {
+	for mistake, cause := range map[string]string{"local": "clock", "local-asked": "clock", "evening": "local", "evening-leaked-asked": "local"} {
 		t.Run(mistake, func(t *testing.T) {
 			t.Parallel()
 			u := user{t, "TestLeases", mistake}
@@ -414,13 +446,16 @@ func TestPassSaysWhatTheFakeClockHasTested(t *testing.T) {
 		{"listener", "", everywhere + background},
 		{"dated", "", everywhere + ".*not compared on the fake clock: the states, because a new state machine"},
 		{"read", "", everywhere + ".*not compared on the fake clock: the states, because what is read"},
-		{"logging", "", sameZone + "another goroutine may use it: .*logInBackground"},
+		{"logging", "", sameZone + "another goroutine may use it: .*logInBackground.*; set Spec.FakeClock"},
+		{"logging-asked", "", everywhere},
+		{"zone-utc-asked", "", sameZone + "the program sets time.Local"},
+		{"zone-asked", "time-zone", sameZone + "Spec.AcceptRisks accepts"},
 		{"zone-utc", "", sameZone + "the program sets time.Local"},
 		{"zone", "time-zone", sameZone + "Spec.AcceptRisks accepts"},
 		{"leaked", "fake-clock", "not tested: comparisons with time.Now .* because Spec.AcceptRisks accepts"},
-		{"leaked-asked", "", same},
-		{"cleanup-asked", "", same},
-		{"finalized-asked", "", same},
+		{"leaked-asked", "", everywhere},
+		{"cleanup-asked", "", everywhere},
+		{"finalized-asked", "", everywhere},
 	} {
 		t.Run(c.mistake, func(t *testing.T) {
 			t.Parallel()
@@ -545,6 +580,10 @@ func TestKeptScriptOfTheFakeClockIsReplayed(t *testing.T) {
 			t.Errorf("want a pass that has replayed the script:\n%s", out)
 		}
 	}
+
+	// An obstacle to the script does not stop the seeds.
+	user{t, "TestLeases", "leaked-forgetful-kept"}.fails([]string{"SEAWORTHY_SEEDS=1", "PACKAGE_DIR=" + pkg},
+		"a goroutine outlives the state machine", "incomplete snapshot")
 }
 
 func TestCallThatIsStuckOnTheFakeClockFails(t *testing.T) {

@@ -21,7 +21,8 @@ import (
 
 // StateMachine is replica.StateMachine without Digest, which [Machine] does not need. If a state machine does have that
 // method, or those of replica.EntryApplier, replica.Timed, replica.Fallible or replica.Persistent, they are tested
-// too. A persistent one that comes from Spec.Open is also crashed: it must resume from a copy of its files.
+// too. A persistent one that comes from Spec.Open is also crashed: it must resume from a copy of its files. The copy
+// is made between calls; [PowerLoss] also crashes it within them.
 type StateMachine interface {
 	Apply(index, time uint64, command, reply []byte) []byte
 	Query(query, reply []byte) []byte
@@ -81,7 +82,7 @@ type Spec[M any] struct {
 	// the state machine shares channels or timers with the rest of its process, which then crashes on a fake clock. The
 	// second process runs the test binary while the first is still running. It repeats TestMain, the test and its parents up
 	// to this call, and then their deferred calls and clean-up, so those must not disturb the first process or wait for it.
-	// SEAWORTHY_FAKE_CLOCK=1 sets it for every Spec.
+	// Only there does the test change the time zone while other goroutines run. SEAWORTHY_FAKE_CLOCK=1 sets it for every Spec.
 	FakeClock bool
 
 	// Model, if not nil, specifies the correct replies. Without it, replies only have to be the same on all replicas.
@@ -124,7 +125,7 @@ type Exchange = struct{ Command, Reply []byte }
 //     and dependence on the local zone. It cannot run if a goroutine outlives the state machine; see Spec.FakeClock.
 //   - "host-name" looks for the result of os.Hostname in states and replies.
 //
-// The last two report after all other subtests have passed. -short omits the last four.
+// The last two report after all other subtests, and "fake-clock" only if those have passed. -short omits the last four.
 func Machine[M StateMachine](t *testing.T, spec Spec[M]) {
 	t.Helper()
 	Adapted(t, spec, Adapter[M]{Wrap: func(m M) StateMachine { return m }})

@@ -110,8 +110,10 @@ func (m *machineTest) rehearse(t *testing.T, test *calls.ClockTest, in calls.Clo
 func (m *machineTest) runOnFakeClock(test *calls.ClockTest, in calls.ClockInput, limit time.Duration) (v calls.ClockVerdict, stuck bool) {
 	if slices.Contains(m.accepted, calls.RiskTimeZone) {
 		test.KeepZone("Spec.AcceptRisks accepts the risk")
-	} else if other := otherGoroutine(); other != "" {
-		test.KeepZone("another goroutine may use it: " + other + "; end that first, or run this test alone")
+	} else if !m.fakeClock {
+		if other := otherGoroutine(); other != "" {
+			test.KeepZone("another goroutine may use it: " + other + calls.ZoneAdvice)
+		}
 	}
 
 	verdicts := make(chan calls.ClockVerdict, 1)
@@ -130,8 +132,8 @@ func (m *machineTest) runOnFakeClock(test *calls.ClockTest, in calls.ClockInput,
 // starts only now, when no subtest needs what its clean-up may remove.
 func (m *machineTest) concludeFakeClock(t *testing.T) string {
 	const untested = "not tested: comparisons with time.Now and dependence on the local time zone, because "
-	for _, kept := range m.clockScripts {
-		m.replayOnFakeClock(t, kept.name, kept.script)
+	for _, report := range m.clockScripts {
+		report(t)
 	}
 
 	switch {
@@ -175,27 +177,28 @@ there are three ways out:
 %s`, verdict.Obstacle, process, append(slices.Clip(m.accepted), calls.RiskFakeClock), origin))
 }
 
-// A clockScript is a script that needs a fake clock, with the name of its file.
-type clockScript struct {
-	name   string
-	script calls.Script
-}
+// A clockScript reports on a script that needs a fake clock.
+type clockScript func(*testing.T)
 
-// replayOnFakeClock is replay for a script that needs a fake clock.
-func (m *machineTest) replayOnFakeClock(t *testing.T, name string, s calls.Script) {
-	t.Helper()
+// startClockScript is startFakeClock for the script in the file with that name.
+func (m *machineTest) startClockScript(t *testing.T, name string, s calls.Script) clockScript {
 	if slices.Contains(m.accepted, calls.RiskFakeClock) {
-		t.Logf("%s is not replayed, because Spec.AcceptRisks has %q", name, calls.RiskFakeClock)
-		return
+		return func(t *testing.T) {
+			t.Logf("%s is not replayed, because Spec.AcceptRisks has %q", name, calls.RiskFakeClock)
+		}
 	}
 
-	failedBefore := t.Failed()
-	verdict := m.startFakeClock(t, calls.ClockInput{Log: s.Log})(t)
-	switch {
-	case t.Failed() && !failedBefore: // The failure has been reported.
-	case verdict.Note != "":
-		t.Logf("%s: %s", name, verdict.Note)
-	default:
-		m.failOnFakeClock(t, verdict, "these steps are from "+name)
+	complete := m.startFakeClock(t, calls.ClockInput{Log: s.Log})
+	stuck := m.stalled.Load()
+	return func(t *testing.T) {
+		failedBefore := t.Failed()
+		verdict := complete(t)
+		switch {
+		case stuck || (t.Failed() && !failedBefore): // The failure has been reported.
+		case verdict.Note != "":
+			t.Logf("%s: %s", name, verdict.Note)
+		default:
+			m.failOnFakeClock(t, verdict, "these steps are from "+name)
+		}
 	}
 }

@@ -57,7 +57,7 @@ func (m *machineTest) runThemes(t *testing.T) {
 	shortReads := false
 	for i, theme := range m.subject.Themes() {
 		if t.Failed() {
-			return
+			break
 		}
 		t.Run(theme.Name, func(t *testing.T) {
 			shortReads = shortReads || theme.ShortReads

@@ -16,8 +16,8 @@ type hostNameResult struct {
 	report string // "" after a pass
 }
 
-// runHostName runs the subtest "host-name". Its report waits for concludeHostName, because it rests on a likeness, and a
-// difference that a seed finds is certain.
+// runHostName runs the subtest "host-name". Its report waits for concludeHostName, so that it does not stop the seeds: it
+// rests on a likeness, and a difference that a seed finds is certain.
 func (m *machineTest) runHostName(t *testing.T) {
 	const logs = 4
 	name, _ := os.Hostname() // If that fails, it does for the state machine too.
@@ -45,10 +45,10 @@ func (m *machineTest) runHostName(t *testing.T) {
 	})
 }
 
-// concludeHostName fails the test with the report of runHostName, unless it has failed already. It returns a line for the log
+// concludeHostName fails the test with the report of runHostName, whatever else has failed. It returns a line for the log
 // of a pass.
 func (m *machineTest) concludeHostName(t *testing.T) string {
-	if m.hostName.report != "" && !t.Failed() {
+	if m.hostName.report != "" {
 		fail(t, m.hostName.report)
 	}
 	switch {

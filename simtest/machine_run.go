@@ -67,7 +67,7 @@ type machineTest struct {
 	offspring offspring
 	// These wait for finish.
 	clockVerdict func(*testing.T) calls.ClockVerdict // nil unless the subtest "fake-clock" has run
-	clockScripts []clockScript                       // the kept scripts that need a second process
+	clockScripts []clockScript                       // the kept scripts that need a fake clock
 	hostName     hostNameResult
 }
 
@@ -150,9 +150,9 @@ func (m *machineTest) logSeedsLeft(t *testing.T, ran uint64) {
 func (m *machineTest) replayKept(t *testing.T) {
 	for _, name := range m.keptScripts() {
 		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) {
-			if s, _ := readScript(t, name); s.NeedsFakeClock() && m.fakeClock {
-				m.clockScripts = append(m.clockScripts, clockScript{name, s})
-				t.Skip("it needs the second process, and is replayed after all subtests")
+			if s, _ := readScript(t, name); s.NeedsFakeClock() {
+				m.clockScripts = append(m.clockScripts, m.startClockScript(t, name, s))
+				t.Skip("it needs a fake clock, so its result comes after all subtests")
 			}
 			m.replay(t, name, false)
 		})
@@ -317,7 +317,7 @@ func (m *machineTest) report(failed *calls.Run, dir string) string {
 	}
 	defer m.shrinks()()
 	small, text := calls.Report(failed)
-	return text + "\n" + advice + m.replayAdvice(small, dir)
+	return text + m.subject.NotCompared() + "\n" + advice + m.replayAdvice(small, dir)
 }
 
 // replayAdvice writes the script of a report, and says how to repeat it.
@@ -404,7 +404,7 @@ func (m *machineTest) replay(t testing.TB, name string, ownOnly bool) {
 		if !ok {
 			t.Fatalf("%s needs a fake clock, which a fuzz test lacks; move it to the directory of a test that calls Machine", name)
 		}
-		m.replayOnFakeClock(test, name, s)
+		m.startClockScript(test, name, s)(test)
 		return
 	}
 

@@ -29,8 +29,10 @@ const (
 	envFakeClock = "SEAWORTHY_FAKE_CLOCK"
 	// envClockWorker names the directory in which a worker finds its request, and leaves its verdict.
 	envClockWorker = "SEAWORTHY_CLOCK_WORKER"
-	requestName    = "request.json"
-	verdictName    = "verdict.json"
+	// envWorkerZone is set in a worker that will change its time zone.
+	envWorkerZone = "SEAWORTHY_CLOCK_WORKER_ZONE"
+	requestName   = "request.json"
+	verdictName   = "verdict.json"
 	// workerTime bounds a worker, including the set-up and clean-up of the user's test.
 	workerTime = 30 * time.Second
 )
@@ -40,6 +42,13 @@ var (
 	startEnvironment = os.Environ()
 	startDir, _      = os.Getwd() // If it is unknown, the worker inherits the current one.
 )
+
+// A worker prepares its zone before the user's test can start goroutines.
+func init() {
+	if os.Getenv(envWorkerZone) != "" {
+		calls.ShareZone()
+	}
+}
 
 // A clockRequest tells a worker what to do.
 type clockRequest struct {
@@ -83,7 +92,11 @@ func (m *machineTest) askWorker(t *testing.T, in calls.ClockInput) (verdict call
 	if end, ok := t.Deadline(); ok {
 		limit = min(limit, time.Until(end)/2)
 	}
-	ending := runWorker(m.test, dir, limit)
+	env := slices.Clip(startEnvironment)
+	if !slices.Contains(m.accepted, calls.RiskTimeZone) {
+		env = append(env, "TZ=UTC", envWorkerZone+"=1")
+	}
+	ending := runWorker(m.test, dir, env, limit)
 	err = readJSON(filepath.Join(dir, verdictName), &verdict)
 	if err != nil {
 		return calls.ClockVerdict{Obstacle: "a second process of the test " + ending}
@@ -94,7 +107,7 @@ func (m *machineTest) askWorker(t *testing.T, in calls.ClockInput) (verdict call
 var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic): .{0,200}`)
 
 // runWorker runs a worker for a test, and says how it has ended if that was without a verdict.
-func runWorker(test, dir string, limit time.Duration) (ending string) {
+func runWorker(test, dir string, env []string, limit time.Duration) (ending string) {
 	self, err := os.Executable()
 	if err != nil {
 		return "cannot be started: " + err.Error()
@@ -110,7 +123,7 @@ func runWorker(test, dir string, limit time.Duration) (ending string) {
 	cmd := exec.CommandContext(ctx, self, workerArguments(test)...)
 	cmd.Dir = startDir
 	cmd.Stderr = output
-	cmd.Env = append(slices.Clip(startEnvironment), envClockWorker+"="+dir, "TMPDIR="+dir, "GOTMPDIR="+dir, "TMP="+dir)
+	cmd.Env = append(env, envClockWorker+"="+dir, "TMPDIR="+dir, "GOTMPDIR="+dir, "TMP="+dir)
 	err = runAndEndChildren(cmd)
 
 	text, _ := os.ReadFile(output.Name()) // It only improves the message.

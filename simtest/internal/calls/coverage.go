@@ -98,8 +98,8 @@ func (c *coverage) ignored() (fields []string) {
 	return fields
 }
 
-// Coverage says how much state the runs so far have compared, and lists all that they have not.
-func (s *Subject) Coverage() string {
+// NotCompared lists the fields that the runs so far have left out. Each line begins with a newline.
+func (s *Subject) NotCompared() string {
 	c := &s.coverage
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,6 +117,15 @@ func (s *Subject) Coverage() string {
 		lines = append(lines, fmt.Sprintf("\nnot compared: %s (%s): %s", cmp.Or(g.Field, "a part of the state"), g.Type, why))
 	}
 	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+// Coverage says how much state the runs so far have compared, and lists all that they have not.
+func (s *Subject) Coverage() string {
+	lines := []string{s.NotCompared()}
+	c := &s.coverage
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if f := s.failedStart.Load(); f != nil {
 		lines = append(lines, "\nafter a crash had left a file empty, a start failed and had to be repeated: "+Quote([]byte(f.text)))
 	}
@@ -128,6 +137,11 @@ func (s *Subject) Coverage() string {
 		lines = append(lines, "\nsome snapshots were not tested: "+reason)
 	}
 	lines = append(lines, s.blocking.untested(), s.RestartUntested())
+	// An on-disk state machine is crashed within its calls, and PowerLoss takes no other concurrent one.
+	if s.Files && !s.Concurrent {
+		lines = append(lines, "\nnot tested: a crash within a call, as between the writes of the state and its index, and "+
+			"a missing fsync; PowerLoss tests both")
+	}
 	if s.Files || s.OnDisk {
 		lines = append(lines, s.snapshots.untestedSize())
 	}

@@ -30,3 +30,21 @@ func TestFieldsThatNeverChangeAreListed(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestPassWithFilesNamesPowerLoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		subject *Subject
+		want    bool
+	}{
+		"in memory":  {&Subject{}, false},
+		"files":      {&Subject{Files: true}, true},
+		"persistent": {&Subject{Files: true, persistent: true}, true},
+		"concurrent": {&Subject{Files: true, Concurrent: true}, false},
+		"on disk":    {&Subject{Files: true, Concurrent: true, OnDisk: true}, false},
+	} {
+		got := c.subject.Coverage()
+		if (strings.Contains(got, "not tested: a crash within a call") && strings.Contains(got, "PowerLoss")) != c.want {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}

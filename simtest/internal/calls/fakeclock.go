@@ -117,7 +117,8 @@ func (c *ClockTest) Rehearse(dog *watchdog.Dog, in ClockInput) (rehearsed ClockI
 	return in, nil
 }
 
-// KeepZone makes the test leave the local time zone alone. Call it if another goroutine may read the zone during Run.
+// KeepZone makes the test leave the local time zone alone. Call it if another goroutine may read the zone during Run,
+// unless the process has called [ShareZone].
 func (c *ClockTest) KeepZone(reason string) { c.zone.lock(reason) }
 
 // Run applies the commands of in on the fake clock. It may crash its process or never return; see bubble.
@@ -202,7 +203,9 @@ func (c *ClockTest) leave(b *bubble, r *Run) {
 
 	if !c.lingering && !await(b.ended, patience) {
 		c.lingering = true
-		c.zone.lock("a goroutine outlives the state machine, and may use it")
+		if !zoneShared {
+			c.zone.lock("a goroutine outlives the state machine, and may use it" + ZoneAdvice)
+		}
 	}
 	if c.lingering || b.deadlocked {
 		immortal.Lock()

@@ -8,10 +8,10 @@ import (
 )
 
 // otherZones are more than a day apart, so that at any instant one of them has another date than the host's zone. Their odd
-// minutes also move the hour.
+// minutes also move the hour. Their names are as long as "UTC"; see ShareZone.
 var otherZones = [...]*time.Location{
-	time.FixedZone("WEST", -(11*60+37)*60),
-	time.FixedZone("EAST", (13*60+23)*60),
+	time.FixedZone("WXT", -(11*60+37)*60),
+	time.FixedZone("EXT", (13*60+23)*60),
 }
 
 // initialZone is what time.Local pointed to before the tests began.
@@ -32,8 +32,27 @@ func hostZone() *time.Location {
 	return nil
 }
 
-// A zoneSwitch changes the host's zone in place, which also affects the times and pointers that refer to it already. No other
-// goroutine may read the zone while enter or leave runs. The zero value is ready for use.
+// ZoneAdvice follows the reason why a goroutine has kept a test from changing the zone.
+const ZoneAdvice = "; set Spec.FakeClock or SEAWORTHY_FAKE_CLOCK=1, to test it in a second process"
+
+// zoneShared is set by ShareZone.
+var zoneShared bool
+
+// ShareZone lets tests change the zone while other goroutines read it. Call it from an init function, in a process that has
+// started with TZ=UTC and whose other results do not count: those goroutines get wrong local times.
+//
+// A change copies a whole time.Location, so a reader may see parts of two. In general that pairs one's slice with the other's
+// length, and crashes. So ShareZone makes the host's zone a fixed one, like otherZones. They then differ only in pointers,
+// each of which is written at once, and every mixture is a valid zone.
+func ShareZone() {
+	if host := hostZone(); host != nil {
+		copyZone(host, time.FixedZone("UTC", 0))
+	}
+	zoneShared = true
+}
+
+// A zoneSwitch changes the host's zone in place, which also affects the times and pointers that refer to it already. Without
+// ShareZone, no other goroutine may read the zone while enter or leave runs. The zero value is ready for use.
 type zoneSwitch struct {
 	mu     sync.Mutex
 	saved  *time.Location // a copy of the host's zone, while that is changed
