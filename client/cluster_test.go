@@ -45,7 +45,8 @@ func inCluster(t *testing.T, options kvserver.Options, test func(*testing.T, *cl
 			changes := kvserver.NewChanges(machine)
 			peers, _ := server.SplitAddress(m.Address)
 			s, err := server.Start(server.Config{ID: m.ID, Cluster: 1, Dir: testsize.TempDir(t), Founding: members, Machine: machine,
-				Listener: host.Listen(peers), Dial: func(ctx context.Context, at string) (net.Conn, error) { return dialFrom(ctx, host, at) }})
+				Listener: host.Listen(peers), Dial: func(ctx context.Context, at string) (net.Conn, error) { return dialFrom(ctx, host, at) },
+				TrustNetwork: true})
 			if err != nil {
 				t.Fatal(err)
 			}
