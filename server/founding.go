@@ -43,9 +43,10 @@ type founding struct {
 	logger   *slog.Logger
 	unlisted atomic.Bool // an admitted founder has started without the list
 
-	// Only the loop uses these two.
-	vouched  bool // a peer has shown that the cluster exists, or the caller of Start rules out a second founding
-	reported int  // the number of silent founders in the latest warning
+	// Only the loop uses these three.
+	withheldVote bool // see noteWithheldVote
+	vouched      bool // a peer has shown that the cluster exists, or the caller of Start rules out a second founding
+	reported     int  // the number of silent founders in the latest warning
 
 	mu      sync.Mutex
 	untried map[core.ReplicaID]bool // no connection attempt has finished yet
@@ -82,6 +83,8 @@ func (f *founding) over(uptime time.Duration) bool {
 
 // noteMessage examines a message that the replica drops because it is still waiting.
 func (f *founding) noteMessage(m *core.Message) {
+	// The sender has accepted this replica, even if it runs at an address that this one cannot dial.
+	f.welcomedBy(m.From)
 	if m.Kind == core.KindAppendEntries || m.Kind == core.KindInstallSnapshot || isCandidateWithEntries(m) {
 		f.vouched = true
 	}
@@ -89,6 +92,16 @@ func (f *founding) noteMessage(m *core.Message) {
 
 func isCandidateWithEntries(m *core.Message) bool {
 	return m.Kind == core.KindRequestVote && m.RequestVote.Last.Index > 0
+}
+
+// noteWithheldVote reports, once, that a blank replica has ignored a candidate.
+func (f *founding) noteWithheldVote(candidate core.ReplicaID) {
+	if f.withheldVote {
+		return
+	}
+	f.withheldVote = true
+	f.logger.Warn("this replica is empty and has no list of founders, so it may have lost its disk, and does not vote until a "+
+		"leader has reached it. Start the other voters. If it has lost its disk, replace it by one with a new id", "candidate", candidate)
 }
 
 // maybeReport says for which founders the replica waits, once they have had time to answer, and again when one of them has.

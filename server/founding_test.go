@@ -359,3 +359,17 @@ func TestSupersededDirectoryIsMarkedBeforeDone(t *testing.T) {
 		}
 	})
 }
+
+// The others cannot dial the third founder, but it reaches them.
+func TestFounderAtAnotherAddressFounds(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.start(1)
+		l.start(2)
+		l.start(3, func(c *Config) {
+			l.must(c.Listener.Close())
+			c.Listener = l.net.listen("elsewhere")
+		})
+		l.submit(l.servers[1], put("k", "v"))
+	})
+}

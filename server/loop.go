@@ -193,7 +193,8 @@ func (l *loop) receive(m *core.Message) {
 	case l.health.declines(m), l.repairer.drops(m), l.seat.Yields(m, l.electionTimeout):
 		return
 	case isCandidateWithEntries(m) && l.publisher.isBlank():
-		return // this may be a member that has lost its disk; see founding.go
+		l.founding.noteWithheldVote(m.From)
+		return
 	case m.Kind == core.KindInstallSnapshot && !l.space.takesSnapshots():
 		return
 	case m.Kind == core.KindAppendEntries:
