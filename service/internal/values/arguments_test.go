@@ -2,6 +2,7 @@ package values_test
 
 import (
 	"encoding/json"
+	"math/big"
 	"reflect"
 	"strings"
 	"testing"
@@ -224,6 +225,8 @@ func TestFieldThatAMarshallerDropsIsRefused(t *testing.T) {
 		{&optional{Text: "unset"}, "Text"},
 		{&credentials{User: "ada", Roles: []string{}, Expiry: time.Time{}.Local(), Trace: 7}, ""},
 		{&[]renamed{{5}, {0}}, ""},
+		{&tally{Sum: *new(big.Int).Sub(big.NewInt(5), big.NewInt(5))}, ""},
+		{&tally{Nested: [1]labels{{Names: []string{}}}}, ""},
 	} {
 		_, err := values.MarshalArgument(c.argument)
 		if (err != nil) != (c.lost != "") {
@@ -239,4 +242,24 @@ func TestFieldThatAMarshallerDropsIsRefused(t *testing.T) {
 	}
 
 	must(values.MarshalResult(&secret)) // a result may hide a field on purpose
+}
+
+// tally has lossless marshallers. Its fields can be empty without being the zero value.
+type tally struct {
+	Sum    big.Int
+	Nested [1]labels
+}
+
+type labels struct {
+	Names []string `json:",omitempty"`
+}
+
+func (t *tally) MarshalJSON() ([]byte, error) {
+	type plain tally
+	return json.Marshal((*plain)(t))
+}
+
+func (t *tally) UnmarshalJSON(text []byte) error {
+	type plain tally
+	return json.Unmarshal(text, (*plain)(t))
 }

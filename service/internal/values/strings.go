@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"slices"
 )
 
 // A marshaller that masks a string cannot be told from one that normalizes it. In an argument, both would make the
@@ -74,7 +75,25 @@ func hasValue(v reflect.Value) bool {
 	if v.Kind() == reflect.Map || v.Kind() == reflect.Slice {
 		return v.Len() > 0
 	}
-	return !v.IsZero() && !isZero(Open(v)) // the zero time may have a location
+	if v.IsZero() || isZero(Open(v)) { // the zero time may have a location
+		return false
+	}
+
+	// A struct or an array may hold only empty slices, as a big.Int does after a subtraction.
+	var parts []reflect.Value
+	switch v.Kind() {
+	case reflect.Struct:
+		for _, field := range v.Fields() {
+			parts = append(parts, field)
+		}
+	case reflect.Array:
+		for _, element := range v.Seq2() {
+			parts = append(parts, element)
+		}
+	default:
+		return true
+	}
+	return slices.ContainsFunc(parts, hasValue)
 }
 
 // DroppedFieldRemedy ends the error about a DroppedField.
