@@ -16,6 +16,8 @@ import (
 const remedy = "Use a listener from tls.NewListener with ClientAuth: tls.RequireAndVerifyClientCert, and a Dial that presents a " +
 	"certificate. If only trusted machines can connect, or your own listener authenticates peers, set TrustNetwork: true instead"
 
+const notSecure = "does not use TLS, or its wrapper neither embeds it nor has its method ConnectionState. "
+
 // A Guard keeps out peers that have not been authenticated, because a peer can read and change all data. The zero value admits all.
 type Guard struct {
 	exposed net.Listener // nil if no authentication is needed
@@ -71,14 +73,41 @@ func ignoresClientCertificates(l net.Listener) bool {
 // secureConn is a connection that uses TLS.
 type secureConn interface{ ConnectionState() tls.ConnectionState }
 
+// secureConnOf returns the TLS connection that c is or wraps, or nil. Limiters and port multiplexers embed a net.Conn, which hides
+// the other methods of a tls.Conn. Refusing those would stop a cluster with mutual TLS, and only once all its replicas were upgraded.
+func secureConnOf(c net.Conn) secureConn {
+	for c != nil {
+		if secure, ok := c.(secureConn); ok {
+			return secure
+		}
+		wrapper := reflect.Indirect(reflect.ValueOf(c))
+		if wrapper.Kind() != reflect.Struct {
+			return nil
+		}
+		field, ok := wrapper.Type().FieldByName("Conn")
+		if !ok || !field.Anonymous {
+			return nil
+		}
+		inner, err := wrapper.FieldByIndexErr(field.Index)
+		if err != nil {
+			return nil
+		}
+		c, _ = reflect.TypeAssert[net.Conn](inner)
+	}
+	return nil
+}
+
 // CheckAccepted returns an error unless the peer on an accepted connection may be served. Call it after the first read, which
 // completes a TLS handshake, and before the first write.
 func (g Guard) CheckAccepted(c net.Conn) error {
 	if g.exposed == nil {
 		return nil
 	}
-	secure, ok := c.(secureConn)
-	if !ok || len(secure.ConnectionState().VerifiedChains) == 0 {
+	secure := secureConnOf(c)
+	if secure == nil {
+		return errors.New("the connection from Listener " + notSecure + remedy)
+	}
+	if len(secure.ConnectionState().VerifiedChains) == 0 {
 		return errors.New("the peer has no verified client certificate. " + remedy)
 	}
 	return nil
@@ -97,9 +126,9 @@ func (g Guard) Dial(dial Dialer) Dialer {
 		if err != nil {
 			return nil, err
 		}
-		if _, ok := c.(secureConn); !ok {
+		if secureConnOf(c) == nil {
 			_ = c.Close()
-			return nil, errors.New("the connection from Dial does not use TLS. " + remedy)
+			return nil, errors.New("the connection from Dial " + notSecure + remedy)
 		}
 		return c, nil
 	}

@@ -99,8 +99,14 @@ func TestOnlyVerifiedPeersAreAdmitted(t *testing.T) {
 		if err := guard.CheckAccepted(conn); (err == nil) != c.admitted {
 			t.Errorf("%s: %v", name, err)
 		}
+		if err := guard.CheckAccepted(&limited{Conn: limited{Conn: conn}}); (err == nil) != c.admitted {
+			t.Errorf("%s, within wrappers: %v", name, err)
+		}
 	}
 }
+
+// limited wraps a connection as a limiter or a port multiplexer does, which hides its method ConnectionState.
+type limited struct{ net.Conn }
 
 func TestPlainConnectionsAreRefusedInBothDirections(t *testing.T) {
 	raw := listen(t)
