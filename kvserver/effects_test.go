@@ -226,14 +226,13 @@ func TestChecksBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	var members []core.Member
 	var peers []net.Listener
-	for id := core.ReplicaID(1); id <= 3; id++ {
+	for id := core.ReplicaID(1); id <= 2; id++ {
 		peers = append(peers, listen(t))
 		members = append(members, core.Member{ID: id, Address: peers[id-1].Addr().String()})
 	}
-	_ = peers[2].Close() // the third founder never starts
 	var servers []*server.Server
-	for i, m := range members[:2] {
-		_, s := serve(t, server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Listener: peers[i]})
+	for i, m := range members {
+		_, s := serve(t, server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Listener: peers[i], ClusterVersionMax: 1})
 		servers = append(servers, s)
 	}
 	testleader.Hold(t, servers)

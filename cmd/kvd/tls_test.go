@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
@@ -90,6 +91,7 @@ func TestTLS(t *testing.T) {
 	for i, m := range founding {
 		peers, clients, _ := strings.Cut(m.Address, " ")
 		c := server.Config{ID: m.ID, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: founding}
+		serverenv.EnvOf(&c).GuardsFounding = true // a running cluster, which the third replica cannot delay
 		store, err := secrets.Open(all[i], []string{"127.0.0.1"}, debug)
 		if err != nil {
 			t.Fatal(err)

@@ -85,6 +85,8 @@ func (w *World) newCredentials() *credentials {
 	return c
 }
 
+func (w *World) usesTLS() bool { return w.credentials != nil && w.credentials.clientTLS != nil }
+
 func (c *credentials) locked(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -193,7 +193,7 @@ func (n *Node) boot() *Process {
 	p.Logger = p.logger()
 	p.Host.Sockets = !w.Plan.NoSockets
 	p.Config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: slog.New(judgedLog{p.Logger.Handler(), p}),
-		Address: n.peerAddress + " " + ClientAddress(n.Slot), Dial: p.DialTLS, TrustNetwork: !w.Plan.Secure, LeaseDriftPPM: ClockDriftPPM,
+		Address: n.peerAddress + " " + ClientAddress(n.Slot), Dial: p.DialTLS, TrustNetwork: !w.usesTLS(), LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
 		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax,
 		Tick: w.Plan.Options.Tick, ElectionTicks: w.Plan.Options.ElectionTicks, HeartbeatTicks: w.Plan.Options.HeartbeatTicks}

@@ -407,7 +407,8 @@ var (
 var (
 	Corrupt = add(Row{
 		Kind: "corrupt", Class: LongProcedure, Weight: 8, GroupWeight: 3,
-		About:   "A member's state is corrupted. It must be quarantined, and is repaired after other procedures have run.",
+		About: "A member's state is corrupted. It must be quarantined, and is repaired after other procedures have run. " +
+			"In a dispute, members in doubt must serve no client.",
 		Forms:   []Choice{{{"diverged", 8}, {"damaged", 3}, {"disputed", 1}}},
 		Version: currentVersion,
 	})
