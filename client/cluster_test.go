@@ -113,6 +113,14 @@ func (c *cluster) entries() int {
 	return int(r.Index)
 }
 
+// commands returns how many commands of clients were committed. The log also has the leader's records of the time.
+func (c *cluster) commands() (n int) {
+	for _, s := range c.servers {
+		n += int(s.Measures().Commits.Read().Count)
+	}
+	return n
+}
+
 // hang makes a replica silent without closing its connections.
 func (c *cluster) hang(replica int) {
 	for other := range streams.Site(clientSite + 1) {

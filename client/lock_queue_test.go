@@ -124,25 +124,25 @@ func TestWaitersAreServedInOrderAtConstantCost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 				q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{TTL: time.Hour})
-				before := c.entries()
+				before := c.commands()
 				var crashed atomic.Int32
 				q.add(n, client.LockOptions{}, func(i int) { crashed.Add(int32(at(q, i))) })
 				time.Sleep(11 * time.Second) // waiting for longer than the TTL costs nothing
-				if got := c.entries() - before; got != n {
-					t.Errorf("%d waiters have cost %d entries while they waited", n, got)
+				if got := c.commands() - before; got != n {
+					t.Errorf("%d waiters have cost %d commands while they waited", n, got)
 				}
 				began := time.Now()
 				if err := first.Unlock(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				q.waiting.Wait()
-				cost, took := c.entries()-before, time.Since(began)
-				t.Logf("%d waiters, of which %d have crashed: %d entries, and %v", n, crashed.Load(), cost, took)
+				cost, took := c.commands()-before, time.Since(began)
+				t.Logf("%d waiters, of which %d have crashed: %d commands, and %v", n, crashed.Load(), cost, took)
 				if !slices.IsSorted(q.served) || len(q.served) != n-int(crashed.Load()) {
 					t.Errorf("the order was %v", q.served)
 				}
 				if cost > 5*n || took > time.Minute || c.tickets() != 0 {
-					t.Errorf("%d entries, %v, and %d tickets are left", cost, took, c.tickets())
+					t.Errorf("%d commands, %v, and %d tickets are left", cost, took, c.tickets())
 				}
 			})
 		})

@@ -97,7 +97,7 @@ func TestShortCallsCostNobodyTheirPlace(t *testing.T) {
 		n := testsize.Reduce(8, 20)
 		q := &queue{cluster: c}
 		first := c.lock(c.operator, client.LockOptions{})
-		before := c.entries()
+		before := c.commands()
 		q.add(n, client.LockOptions{}, nil)
 		q.crash[0]()
 		_ = first.Unlock(t.Context())
@@ -108,8 +108,8 @@ func TestShortCallsCostNobodyTheirPlace(t *testing.T) {
 		served := slices.Clone(q.served)
 		q.mu.Unlock()
 		q.waiting.Wait()
-		if cost := c.entries() - before; len(served) != n-1 || !slices.IsSorted(served) || cost > 5*n {
-			t.Errorf("%v were served before TryLock, with %d entries", served, cost)
+		if cost := c.commands() - before; len(served) != n-1 || !slices.IsSorted(served) || cost > 5*n {
+			t.Errorf("%v were served before TryLock, with %d commands", served, cost)
 		}
 	})
 }
