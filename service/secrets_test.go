@@ -142,15 +142,6 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// through returns the output once it has all lines that a replica has queued so far.
-func (o *output) through(t *testing.T, r *service.Replica) string {
-	t.Helper()
-	mark := fmt.Sprintf("mark-%d-", len(o.String()))
-	r.Logger().Warn(mark)
-	o.await(t, mark)
-	return o.String()
-}
-
 // await waits for a text, because a replica writes its log asynchronously.
 func (o *output) await(t *testing.T, text string) {
 	t.Helper()
