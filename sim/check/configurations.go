@@ -137,7 +137,7 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 			next.id, before.id, st.Commit)
 	}
 	for _, id := range without(next.conf.Voters, before.conf.Voters) {
-		if v := c.checkCaughtUp(i, id); v != nil {
+		if v := c.checkCaughtUp(i, id, &before.conf); v != nil {
 			return v
 		}
 	}
@@ -145,8 +145,8 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 }
 
 // checkCaughtUp checks a learner that leader i makes a voter. In its first catch-up round, the learner has received at
-// least the log as of when its promotion was planned.
-func (c *Checker) checkCaughtUp(i int, id core.ReplicaID) *violation {
+// least the log as of when its promotion was planned. before is the previous configuration.
+func (c *Checker) checkCaughtUp(i int, id core.ReplicaID, before *core.Configuration) *violation {
 	k := c.position(id)
 	if k < 0 || k == i {
 		return nil
@@ -163,9 +163,23 @@ func (c *Checker) checkCaughtUp(i int, id core.ReplicaID) *violation {
 	if d.HardState.Missing != (core.EntryID{}) {
 		return c.excuse(exempt.PromotedLearnerLostEntries)
 	}
+	// A leader of two voters that has lost the other has no successor, so it promotes the learner whatever that has stored.
+	if len(before.Voters) == 2 && c.hasSilentVoter(i, before) {
+		return c.excuse(exempt.LastResort)
+	}
 	return c.violation(i, PropertyOneStep,
 		"it makes replica %d a voter, whose log ends at %d on its disk; that was planned at %d",
 		id, d.Last.Index, c.plannedAt(i, id))
+}
+
+// hasSilentVoter reports whether leader i has not heard from a voter of conf for an election timeout, or has excluded it.
+func (c *Checker) hasSilentVoter(i int, conf *core.Configuration) (found bool) {
+	raft := c.replicas[i].core
+	raft.Peers(func(p *progress.Progress) {
+		silent := p.Lost || p.QuietTicks >= raft.Settings().ElectionTicks
+		found = found || (silent && spec.Votes(conf, p.ID))
+	})
+	return found
 }
 
 // plannedAt returns the entry since which the log of replica i plans to promote a learner. It returns zero if the
