@@ -159,3 +159,19 @@ func TestOneSlowCommandIsSoonForgotten(t *testing.T) {
 		t.Errorf("%d commands are admitted after it, and %d after those", admitted, after)
 	}
 }
+
+// A checkpoint can split one command off a batch. Nearly all of its time is overhead, which says nothing about the others.
+func TestTinyBatchDoesNotMakeCommandsLookFree(t *testing.T) {
+	admitted := func(afterTiny bool) int {
+		m := meterOf(4*ms, 40*ms)
+		if afterTiny {
+			m.Begin(1, epoch)
+			m.End(44*ms, false)
+		}
+		m.Begin(90, epoch)
+		return fill(m.Gate(epoch, 90, 20*ms, 0), 2*time.Second)
+	}
+	if usual, afterTiny := admitted(false), admitted(true); afterTiny > usual+usual/10+1 {
+		t.Errorf("after a tiny batch, %d commands are admitted instead of %d", afterTiny, usual)
+	}
+}

@@ -29,12 +29,14 @@ type Meter struct {
 	// Sums over the recent batches, of which each new one forgets a quarter. commands is in units of 1/commandUnit.
 	took     time.Duration
 	commands int64
+	batches  float64
 	// overhead is the part of a batch's time that does not depend on its size, such as a database's commit. reference is the
 	// batch with which later ones are compared, to find it.
 	overhead  time.Duration
 	reference batch
 	settled   bool // the overhead has once come from batches of very different sizes
-	// ownShare is the part of the latest batch's time that is not overhead.
+	// ownShare is the part of took that is not overhead. It must cover the same batches: the share of one tiny batch, as a
+	// checkpoint splits off, would make the commands of a large one look almost free.
 	ownShare float64
 
 	running int // the commands of the batch in progress
@@ -83,12 +85,14 @@ func (m *Meter) End(took time.Duration, skipped bool) {
 	if took >= sampleTime || commands >= 2*m.commands {
 		m.took = 0
 		m.commands = 0
+		m.batches = 0
 	}
 	m.took += took - m.took/4
 	m.commands += commands - m.commands/4
+	m.batches += 1 - m.batches/4
 
 	m.noteOverhead(b)
-	m.ownShare = 1 - float64(m.overhead)/float64(max(took, 1))
+	m.ownShare = max(1-m.batches*float64(m.overhead)/float64(max(m.took, 1)), 0)
 	m.totals.Commands += int64(b.commands)
 	m.totals.Took += took - min(m.overhead, OverheadIgnored)
 }
