@@ -140,7 +140,7 @@ func (m *Machine) logOf(e *core.Entry) *raft.Log {
 // dataOf returns a command for the FSM. hashicorp/raft passes the bytes of its own log, so an FSM that modifies them changes
 // what followers get later. A test must see that, and a server is spared it.
 func (m *Machine) dataOf(e *core.Entry) []byte {
-	if tested.Is(m) {
+	if tested.Is(&m.testMode) {
 		return e.Data
 	}
 	return bytes.Clone(e.Data)
