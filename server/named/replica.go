@@ -89,10 +89,10 @@ func (n *Node[M]) startReplica(next record, c server.Config) (err error) {
 	}
 	c.Machine = r.machine
 	c.Listener = r.port
+	serverenv.EnvOf(&c).GuardsFounding = true // also at a restart, when only the directory has the founders
 	recorded := make(chan struct{})
 	if len(c.Founding) > 1 {
 		c.Dial = n.dialAfter(recorded)
-		serverenv.EnvOf(&c).GuardsFounding = true
 	}
 	r.Server, err = server.Start(c)
 	if err != nil {
