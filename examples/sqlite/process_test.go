@@ -212,7 +212,7 @@ func TestSumsSurviveKills(t *testing.T) {
 }
 
 // The database grows to a tenth of its size, and then to all of it. At each size a replica is killed and restarted. At
-// the end the third replica starts, and needs a snapshot of everything. The test logs times, and asserts only counts.
+// the end the third replica returns, and needs a snapshot of everything. The test logs times, and asserts only counts.
 func TestLargeLedger(t *testing.T) {
 	const heapMax = 256 << 20
 	var flags []string
@@ -220,9 +220,12 @@ func TestLargeLedger(t *testing.T) {
 		flags = []string{"--snapshot-bytes=1MiB"}
 	}
 	all, c := newCluster(t, flags...)
-	all[0].start()
-	all[1].start()
+	for _, p := range all {
+		p.start()
+	}
 	b := openBooks(t, c)
+	eventually(t, "the founding", func() bool { return all[0].get("/readyz") != nil && all[1].get("/readyz") != nil })
+	all[2].kill()
 	checkHeap := func(what string, p *process) {
 		// The runtime never lowers this figure, so it is at least the peak.
 		heap := p.metric(t, "go_memstats_heap_sys_bytes")
