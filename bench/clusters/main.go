@@ -51,8 +51,7 @@ func (c contestant) isPeer() bool {
 	return c.name != seaworthy.name && c.name != bare.name && c.commit == ""
 }
 
-var contestants = []contestant{seaworthy, release("v0.9.0", "c21881f7"), release("v0.8.0", "ecaae9e4"),
-	release("v0.7.0", "3eeabb23"), release("v0.6.0", "99a832cd"), bare, dragonboatTan, dragonboatPebble, hashicorp}
+var contestants = []contestant{seaworthy, release("v0.10.0", "44de3903"), bare, dragonboatTan, dragonboatPebble, hashicorp}
 
 func find(name string) (contestant, error) {
 	i := slices.IndexFunc(contestants, func(c contestant) bool { return c.name == name })
@@ -90,7 +89,7 @@ func compare() error {
 		}
 	}
 	var r run
-	only := flag.String("only", strings.Join(names, ","), "which clusters, or the releases v0.6.0 to v0.9.0")
+	only := flag.String("only", strings.Join(names, ","), "which clusters, or the release v0.10.0")
 	loads := flag.String("loads", "", "only the loads whose titles match this regular expression, such as 'writes, one.*256'")
 	seconds := flag.Float64("seconds", 1.2, "shortest length of a measurement in seconds")
 	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new processes; a ratio is their median and range")

@@ -9,7 +9,7 @@ import (
 )
 
 // releases maps the names that -only accepts for earlier releases to their commits.
-var releases = map[string]string{"v0.9.0": "c21881f7", "v0.8.0": "ecaae9e4", "v0.7.0": "3eeabb23", "v0.3.0": "2956717"}
+var releases = map[string]string{"v0.10.0": "44de3903"}
 
 // buildRelease builds this benchmark as it was at a commit, below dir. The result takes the same orders as today's hosts.
 func buildRelease(ctx context.Context, commit, dir string) (program string, _ error) {
@@ -23,9 +23,6 @@ func buildRelease(ctx context.Context, commit, dir string) (program string, _ er
 	}
 
 	benchmark := filepath.Join(source, "bench", "clusters", "groups")
-	if _, err := os.Stat(benchmark); err != nil { // it was a module of its own in v0.3.0
-		benchmark = filepath.Join(source, "bench", "groups")
-	}
 	program = filepath.Join(source, "groups.exe")
 	_, err = gocmd.Run(ctx, benchmark, nil, "build", "-o", program, ".")
 	return program, err
