@@ -121,8 +121,10 @@ func (o *Options) Check() error {
 	switch {
 	case o.For < 0:
 		return fmt.Errorf("for %s: a time must not be negative", o.For)
-	case badJobs(o.Jobs) != nil:
-		return badJobs(o.Jobs)
+	case o.Jobs < 0:
+		return fmt.Errorf("%d workers: must be at least 1, or 0 for one per core", o.Jobs)
+	case o.Jobs > pool.Window:
+		return fmt.Errorf("%d workers: must be at most %d", o.Jobs, pool.Window)
 	case o.FailuresMax < 0:
 		return fmt.Errorf("stop after %d failures: must be at least 1, or 0 for the default of %d", o.FailuresMax, FailuresMax)
 	case o.Seeds > 0 && o.Base > math.MaxUint64-(o.Seeds-1):
@@ -132,17 +134,6 @@ func (o *Options) Check() error {
 			o.Base, math.MaxUint64-o.Base+1)
 	}
 	return cmp.Or(CheckEnvironment(), o.Shard.check(o), o.simOptions(0).Check())
-}
-
-// badJobs returns an error if the number of workers is out of range.
-func badJobs(jobs int) error {
-	switch {
-	case jobs < 0:
-		return fmt.Errorf("%d workers: must be at least 1, or 0 for one per core", jobs)
-	case jobs > pool.Window:
-		return fmt.Errorf("%d workers: must be at most %d", jobs, pool.Window)
-	}
-	return nil
 }
 
 func (o *Options) setDefaults() {

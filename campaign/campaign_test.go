@@ -478,7 +478,7 @@ func TestReadReproRefuses(t *testing.T) {
 // An invalid edit to repro.json gives an error that names the field. Nothing runs and nothing panics.
 func TestReadReproChecksTheScenario(t *testing.T) {
 	src := choice.NewRecording(1)
-	r := &Repro{Version: reproVersion, Seed: 1, Scenario: *LeaseScenario(100_000, 100_000, true), Tape: src.Tape()}
+	r := &Repro{Version: reproVersion, Seed: 1, Scenario: sim.Bench(), Tape: src.Tape()}
 	name := filepath.Join(t.TempDir(), reproName)
 	read := func(field string, value any) error {
 		text, err := json.Marshal(r)
@@ -502,7 +502,7 @@ func TestReadReproChecksTheScenario(t *testing.T) {
 		return err
 	}
 	if err := read("", nil); err != nil {
-		t.Errorf("the experiment with leases: %v", err)
+		t.Errorf("the unedited file: %v", err)
 	}
 	for field, values := range map[string][]int{
 		"replicas": {-1, 0, 70, 300}, "spares": {-9, 61}, "tick_nanos": {0}, "election_ticks": {0}, "leave_down": {7},

@@ -15,7 +15,6 @@
 //     summary, the client history, an HTML report and the trace.
 //   - [Single] runs one seed or replays a Repro. [Viewer] prints its events, and [Diff] compares two runs.
 //   - [Shard], [Checkpoint] and [Merge] split a campaign across processes, resume it, and combine the results.
-//   - [RunConnectivity] and [Leases] are experiments on partial connectivity and on clock drift.
 //
 // To test your own state machine from go test, use package simtest, which is built on this one.
 package campaign

@@ -17,7 +17,6 @@
 //	link.go       the latency, bandwidth and queue of one link
 //	rule.go       the faults of single packets
 //	partition.go  Matrix, and the shapes of partitions
-//	graphs.go     all partitions of up to five ends, and what each still allows
 //	clog.go       holding packets back, and releasing them
 //	conn.go       a client's connection
 //	fault.go      the kinds of faults, and their counts

@@ -36,7 +36,6 @@
 //   - [Options.Host]: the code that handles a replica's output. See [Layer].
 //
 // [Options.Trace] receives every event of a run. [Options.Reached] and [Options.Forks] let a search branch off a run.
-// [Connectivity] runs clusters whose links stay cut.
 //
 // # Source layout
 //
@@ -142,6 +141,4 @@
 //	drill_calm_bounds.go       how many writes the return may take
 //	drill_calm_procedures.go   the requests that must then succeed at once
 //	drill_calm_rest.go         what faults may have left on disks and in memory
-//
-// drill_connectivity.go stands apart. It has the runs of [Connectivity], which have no other faults.
 package sim

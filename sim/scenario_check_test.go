@@ -28,10 +28,10 @@ func TestCheckPassesWhatIsDrawn(t *testing.T) {
 	if err := s.Check(); err != nil {
 		t.Errorf("bench: %v", err)
 	}
-	for _, c := range ConnectivityCases() {
+	for _, c := range connectivityCases() {
 		for seed := uint64(1); seed <= 100; seed++ {
 			run := c.RunOf(seed)
-			s := run.Scenario()
+			s := run.scenario(choice.New(seed))
 			if err := s.Check(); err != nil {
 				t.Fatalf("case %s, seed %d: %v", c.Name, seed, err)
 			}

@@ -26,7 +26,7 @@ import (
 var jsonRoots = []any{
 	sim.Scenario{}, campaign.Repro{}, campaign.Checkpoint{},
 	campaign.ScenarioLine{}, campaign.SeedLine{}, campaign.SummaryLine{},
-	campaign.ConnectivitySummary{}, campaign.LeaseSummary{}, campaign.LeaseLine{}, campaign.MarkLine{},
+	campaign.MarkLine{},
 	fateline.Line{}, fate.Fix{},
 	bugbank.Detection{}, bugbank.Bug{}, nemesis.Report{},
 	wal.Verdict{}, wal.Frame{}, wal.SnapshotFile{},

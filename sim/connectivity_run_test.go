@@ -21,9 +21,12 @@ import (
 // the pauses are short, so that no stall goes unnoticed. In others they are long, so that the replicas that are cut off
 // miss no entries, remain electable, and are a greater threat to the leader.
 
-// A Connectivity describes a run in which some links are cut permanently and nothing else fails. The run checks that
+var propertyPartialConnectivity = check.Property{Name: "Partial Connectivity",
+	Meaning: "As long as some electable replica is connected to a majority, a leader commits within a few election timeouts."}
+
+// A connectivity describes a run in which some links are cut permanently and nothing else fails. The run checks that
 // the cluster keeps committing whenever some electable replica is connected to a majority.
-type Connectivity struct {
+type connectivity struct {
 	// Graph holds the links that stay open, by vertex. The seed decides which replica is at which vertex, except that
 	// the replica that leads when the links are cut is at vertex Leader.
 	Graph netsim.Matrix
@@ -33,15 +36,13 @@ type Connectivity struct {
 	// lack committed entries. It must be a minority, and must not include Leader.
 	Behind uint64
 	Seed   uint64
-	// Trace, if not nil, is called for every trace event.
-	Trace func(*TraceEvent)
 }
 
-// DrawConnectivity returns the run of a graph for a seed, counting from 1. Every fourth seed cuts the links from the
+// drawConnectivity returns the run of a graph for a seed, counting from 1. Every fourth seed cuts the links from the
 // start. In the others each vertex leads in turn, and in every second round some replicas are behind.
-func DrawConnectivity(graph netsim.Matrix, seed uint64) Connectivity {
+func drawConnectivity(graph netsim.Matrix, seed uint64) connectivity {
 	n := uint64(len(graph))
-	c := Connectivity{Graph: graph, Leader: -1, Seed: seed}
+	c := connectivity{Graph: graph, Leader: -1, Seed: seed}
 	if seed%4 == 0 {
 		return c
 	}
@@ -60,25 +61,25 @@ func DrawConnectivity(graph netsim.Matrix, seed uint64) Connectivity {
 }
 
 // RunOf returns the run of this case for a seed.
-func (k *ConnectivityCase) RunOf(seed uint64) Connectivity {
-	return Connectivity{Graph: k.Graph, Leader: k.Leader, Behind: k.Behind, Seed: seed}
+func (k *connectivityCase) RunOf(seed uint64) connectivity {
+	return connectivity{Graph: k.Graph, Leader: k.Leader, Behind: k.Behind, Seed: seed}
 }
 
 const (
-	// ConnectivityElectionTicks is the minimum election timeout of these runs. It is much longer than a message takes.
-	ConnectivityElectionTicks = 30
-	// ConnectivityTimeouts is how long a command may wait, in maximum election timeouts. With twenty seeds each, all
+	// connectivityElectionTicks is the minimum election timeout of these runs. It is much longer than a message takes.
+	connectivityElectionTicks = 30
+	// connectivityTimeouts is how long a command may wait, in maximum election timeouts. With twenty seeds each, all
 	// graphs stay below 2.4.
-	ConnectivityTimeouts = 4
+	connectivityTimeouts = 4
 	// connectivityWindow is how long a run continues after the first commit, in maximum election timeouts. It exceeds
-	// ConnectivityTimeouts, so that a later command can be found to take too long.
+	// connectivityTimeouts, so that a later command can be found to take too long.
 	connectivityWindow = 6
 	// connectivityPause is the short pause between two commands, in ticks.
 	connectivityPause = 10
 )
 
-// A ConnectivityResult is the outcome of a [Connectivity] run.
-type ConnectivityResult struct {
+// A connectivityResult is the outcome of a connectivity run.
+type connectivityResult struct {
 	// Result is as for any other run. Its Scenario is the one that was drawn.
 	Result
 	// Order is the position of the replica at each vertex.
@@ -97,15 +98,15 @@ type ConnectivityResult struct {
 }
 
 // Run executes the run. Like the function Run, it does not panic.
-func (c *Connectivity) Run() *ConnectivityResult {
-	w := &world{options: &Options{Seed: c.Seed, Trace: c.Trace}, result: &Result{Seed: c.Seed}}
-	r := &ConnectivityResult{}
+func (c *connectivity) Run() *connectivityResult {
+	w := &world{options: &Options{Seed: c.Seed}, result: &Result{Seed: c.Seed}}
+	r := &connectivityResult{}
 	w.guard(func() { c.run(w, r) })
 	r.Result = *w.conclude()
 	return r
 }
 
-func (c *Connectivity) run(w *world, r *ConnectivityResult) {
+func (c *connectivity) run(w *world, r *connectivityResult) {
 	w.source = choice.New(c.Seed)
 	s := c.scenario(w.source)
 	w.options.Scenario, w.options.Source = &s, w.source
@@ -119,18 +120,15 @@ func (c *Connectivity) run(w *world, r *ConnectivityResult) {
 	p.run(c)
 }
 
-// Scenario returns the scenario of the run.
-func (c *Connectivity) Scenario() Scenario { return c.scenario(choice.New(c.Seed)) }
-
 // scenario draws the timing of the machines and links, without any fault.
-func (c *Connectivity) scenario(src *choice.Source) Scenario {
+func (c *connectivity) scenario(src *choice.Source) Scenario {
 	d := plan.Drawer{Source: src}
 	s := Scenario{
 		Name:           "connectivity",
 		Replicas:       len(c.Graph),
 		TickNanos:      10e6,
-		ElectionTicks:  ConnectivityElectionTicks,
-		HeartbeatTicks: uint32(d.Between("heartbeat", 1, ConnectivityElectionTicks/3)),
+		ElectionTicks:  connectivityElectionTicks,
+		HeartbeatTicks: uint32(d.Between("heartbeat", 1, connectivityElectionTicks/3)),
 		Limits:         LimitScenario(core.DefaultLimits()),
 		DriftPPM:       uint32(d.Mostly("drift", 1, 2, 0, 10, 20_000)),
 		Traffic: TrafficScenario{
@@ -149,7 +147,7 @@ func (c *Connectivity) scenario(src *choice.Source) Scenario {
 // A prober gives commands to leaders, and measures when they are committed.
 type prober struct {
 	w          *world
-	result     *ConnectivityResult
+	result     *connectivityResult
 	pauseNanos uint64
 	out        []probe // by position: the last command that the replica was given as leader
 	// due is when the current command is first to be given to a leader.
@@ -166,7 +164,7 @@ type probe struct {
 }
 
 // run executes all phases of a run.
-func (p *prober) run(c *Connectivity) {
+func (p *prober) run(c *connectivity) {
 	w := p.w
 	n := len(w.hosts)
 	w.startHosts()
@@ -181,14 +179,14 @@ func (p *prober) run(c *Connectivity) {
 	}
 	p.result.Order = order
 
-	m := c.Graph.Renamed(order)
+	m := renamed(c.Graph, order)
 	p.partition(m)
 	p.changed, p.due = true, w.now
 	if p.pauseNanos > connectivityPause*w.scenario.TickNanos {
 		p.due += p.pauseNanos
 	}
 	elections := w.result.LeaderChanges
-	bound := ConnectivityTimeouts * p.upperNanos()
+	bound := connectivityTimeouts * p.upperNanos()
 	p.tickUntil(p.due+bound, func() bool { return p.result.FirstTicks != 0 })
 	if p.result.FirstTicks != 0 {
 		before := w.result.LeaderChanges
@@ -208,16 +206,16 @@ func (p *prober) judge(m netsim.Matrix) {
 	l := make(check.Links, len(m))
 	copy(l, m)
 	r.Live = !check.MayStall(w.checker.Standings(), l)
-	const most = ConnectivityTimeouts * 2 * ConnectivityElectionTicks
+	const most = connectivityTimeouts * 2 * connectivityElectionTicks
 	switch {
 	case r.FirstTicks == 0 && r.Live:
-		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: nothing was committed within %d ticks",
+		w.fail(Liveness, propertyPartialConnectivity, fmt.Sprintf("links %v: nothing was committed within %d ticks",
 			m, most))
-	case r.FirstTicks == 0 && m.Class() == netsim.GraphMajority:
-		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf(
+	case r.FirstTicks == 0 && classOf(m) == graphMajority:
+		w.fail(Liveness, propertyPartialConnectivity, fmt.Sprintf(
 			"links %v: a majority is fully connected, but none of them can be elected", m))
 	case r.FirstTicks > most || r.WaitTicks > most:
-		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf(
+		w.fail(Liveness, propertyPartialConnectivity, fmt.Sprintf(
 			"links %v: the first command waited %d ticks and the slowest later one %d; the bound is %d",
 			m, r.FirstTicks, r.WaitTicks, most))
 	}
@@ -228,14 +226,14 @@ func (p *prober) upperNanos() uint64 { return 2 * electionNanos(p.w.scenario) }
 
 // lead waits for a leader that commits, puts it at vertex c.Leader, and cuts off the
 // replicas of c.Behind for a while. It reports false if the run is over.
-func (p *prober) lead(c *Connectivity, order []int) bool {
+func (p *prober) lead(c *connectivity, order []int) bool {
 	w := p.w
 	st := w.stream("connectivity/before", 0, 0)
 	upper := p.upperNanos()
-	p.tickUntil(w.now+ConnectivityTimeouts*upper, func() bool { return p.leader >= 0 })
+	p.tickUntil(w.now+connectivityTimeouts*upper, func() bool { return p.leader >= 0 })
 	if p.leader < 0 {
 		if !w.over() {
-			w.fail(Liveness, PropertyPartialConnectivity, "no leader committed anything while all links were open")
+			w.fail(Liveness, propertyPartialConnectivity, "no leader committed anything while all links were open")
 		}
 		return false
 	}
@@ -340,8 +338,8 @@ func (p *prober) waitedTicks() uint64 {
 	return (p.w.now - min(p.due, p.w.now) + tick - 1) / tick
 }
 
-// A ConnectivityCase is a named graph: a situation that real clusters have met.
-type ConnectivityCase struct {
+// A connectivityCase is a named graph: a situation that real clusters have met.
+type connectivityCase struct {
 	Name  string
 	About string
 	Graph netsim.Matrix
@@ -353,10 +351,10 @@ type ConnectivityCase struct {
 	Live bool
 }
 
-// ConnectivityCases returns the three cases of the OmniPaxos paper (EuroSys 2023), the
+// connectivityCases returns the three cases of the OmniPaxos paper (EuroSys 2023), the
 // outage of Cloudflare's etcd in November 2020 and variants of it, and leaders that have
 // lost one direction of their links.
-func ConnectivityCases() []ConnectivityCase {
+func connectivityCases() []connectivityCase {
 	const three, five = 3, 5
 	// without returns the complete graph minus some links.
 	without := func(n int, pairs ...[2]int) netsim.Matrix {
@@ -380,7 +378,7 @@ func ConnectivityCases() []ConnectivityCase {
 		}
 		return netsim.Chain(n, order)
 	}
-	return []ConnectivityCase{
+	return []connectivityCase{
 		{"quorum-loss", "all replicas are connected to only one, which is not the leader", star, 1, 0, true},
 		{"constrained-election", "the leader is cut off, and the others are connected to only one replica", apart, 2, 0, true},
 		{"constrained-election-behind", "the same, and that replica lacks committed entries", apart, 2, 1 << 0, false},

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"slices"
+	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
@@ -12,7 +14,7 @@ import (
 func TestEachLeadsInItsTurn(t *testing.T) {
 	led := map[int]int{}
 	for seed := uint64(1); seed <= 20; seed++ {
-		led[DrawConnectivity(netsim.All(5), seed).Leader]++
+		led[drawConnectivity(netsim.All(5), seed).Leader]++
 	}
 	for v := range 5 {
 		if led[v] != 3 {
@@ -27,7 +29,7 @@ func TestEachLeadsInItsTurn(t *testing.T) {
 func TestConnectivityCases(t *testing.T) {
 	// These cases leave the leader a majority, so it must not be deposed.
 	keep := []string{"chained", "switch", "switch-unheard", "switch-deaf", "switch-five"}
-	cases := ConnectivityCases()
+	cases := connectivityCases()
 	for i := range cases {
 		k := &cases[i]
 		t.Run(k.Name, func(t *testing.T) {
@@ -53,34 +55,49 @@ func TestConnectivityOfThree(t *testing.T) {
 	testConnectivity(t, 3, 1, testsize.Scale[uint64](1, 4, 20))
 }
 
-// This tests a sample of the graphs; simrun connectivity tests all.
-func TestConnectivityOfFive(t *testing.T) { testConnectivity(t, 5, testsize.Scale(1499, 499, 97), 2) }
+// Only a full run has all 9,608 graphs.
+func TestConnectivityOfFive(t *testing.T) {
+	testConnectivity(t, 5, testsize.Scale(1499, 499, 1), testsize.Pick[uint64](2, 20))
+}
 
+// testConnectivity runs every nth graph of a size, and logs the longest wait for a commit. The subtests are named by the
+// graphs' numbers, so this repeats one graph:
+//
+//	SEAWORTHY_FULL=1 go test ./sim -run 'TestConnectivityOfFive/^4060$'
 func testConnectivity(t *testing.T, size, every int, seeds uint64) {
-	graphs := netsim.Digraphs(size)
-	committed := [netsim.GraphClasses]int{}
+	var mu sync.Mutex
+	var longestTicks uint64
+	t.Cleanup(func() {
+		t.Logf("the longest wait was %.2f maximum election timeouts", float64(longestTicks)/(2*connectivityElectionTicks))
+	})
+
+	graphs := digraphs(size)
 	for n := 0; n < len(graphs); n += every {
-		class := graphs[n].Class()
-		for seed := uint64(1); seed <= seeds; seed++ {
-			c := DrawConnectivity(graphs[n], seed)
-			r := c.Run()
-			if r.Verdict != Passed {
-				t.Fatalf("go run ./cmd/simrun connectivity --size %d --graph %d --seed %d: %v: %+v", size, n, seed, r.Verdict, r.Failure)
+		t.Run(strconv.Itoa(n), func(t *testing.T) {
+			t.Parallel()
+			class := classOf(graphs[n])
+			for seed := uint64(1); seed <= seeds; seed++ {
+				c := drawConnectivity(graphs[n], seed)
+				r := c.Run()
+				switch {
+				case r.Verdict != Passed:
+					t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, r.Failure)
+				case r.FirstTicks == 0 && class == graphMajority:
+					t.Errorf("seed %d: nothing was committed", seed)
+				case r.FirstTicks != 0 && class == graphNone:
+					t.Errorf("seed %d: a command was committed, although no replica is connected to a majority", seed)
+				}
+
+				mu.Lock()
+				longestTicks = max(longestTicks, r.FirstTicks, r.WaitTicks)
+				mu.Unlock()
 			}
-			if r.FirstTicks != 0 {
-				committed[class]++
-			} else if class == netsim.GraphMajority {
-				t.Errorf("graph %d, seed %d: nothing was committed", n, seed)
-			}
-		}
-	}
-	if committed[netsim.GraphMajority] == 0 || committed[netsim.GraphNone] != 0 {
-		t.Errorf("runs that committed, by class: %v", committed)
+		})
 	}
 }
 
 func TestConnectivityIsDeterministic(t *testing.T) {
-	c := DrawConnectivity(netsim.Star(5, 0), 6)
+	c := drawConnectivity(netsim.Star(5, 0), 6)
 	a, b := c.Run(), c.Run()
 	if a.TraceHash != b.TraceHash || a.FirstTicks != b.FirstTicks || !slices.Equal(a.Order, b.Order) {
 		t.Errorf("the same run twice: %+v and %+v", a, b)
