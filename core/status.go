@@ -1,7 +1,5 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/progress"
-
 // SoftState is the part of Status that is cheap to compare after every step. Unlike etcd's, it includes the term and
 // the commit index.
 type SoftState struct {
@@ -129,7 +127,7 @@ func (r *Raft) Snapshot() Snapshot { return r.snapshot }
 
 // Peers calls f with the replication progress of every replica that this leader tracks, including itself, in ID order.
 // It does nothing if this replica is not the leader. f must not modify or retain its argument.
-func (r *Raft) Peers(f func(*progress.Progress)) {
+func (r *Raft) Peers(f func(*Progress)) {
 	for i := range r.lead.peers {
 		f(&r.lead.peers[i])
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/core/ids"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // Aliases for the types of package ids, so that users need to import only core.
@@ -29,6 +30,25 @@ type (
 	Configuration = confchange.Configuration
 	Member        = confchange.Member
 	Operation     = confchange.Operation
+)
+
+// Aliases for the leader's view of a follower, which Raft.Peers reports.
+type (
+	// Progress is what a leader knows of one replica: how far its log matches, what is in flight, and how it responds.
+	Progress = progress.Progress
+	// ProgressState is how a leader sends entries to a follower.
+	ProgressState = progress.State
+	// SnapshotStream tracks a snapshot that a leader sends to a follower in chunks.
+	SnapshotStream = progress.Stream
+)
+
+const (
+	// ProgressProbe means that the leader is looking for the last entry in which both logs match.
+	ProgressProbe = progress.Probe
+	// ProgressReplicate means that the leader sends entries without waiting for each response.
+	ProgressReplicate = progress.Replicate
+	// ProgressSnapshot means that the follower needs entries that are compacted, and gets a snapshot.
+	ProgressSnapshot = progress.Snapshot
 )
 
 // EntryKind is the type of a log entry.

@@ -1,9 +1,6 @@
 package replica
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // Scrubber is a StateMachine that can verify its state against its digest. A digest that is updated with each command
 // describes what the state should be, and so misses corrupt memory. A host that compares the states of replicas calls
@@ -24,7 +21,7 @@ func (r *Replica) Resync(follower core.ReplicaID) {
 	r.in = core.Input{Kind: core.InputResync, Target: follower}
 	_ = r.step()
 	due, match := false, core.Index(0)
-	r.core.Peers(func(p *progress.Progress) {
+	r.core.Peers(func(p *core.Progress) {
 		if p.ID == follower {
 			due, match = r.snapshots.latest <= p.Match && p.Match < r.handed, p.Match
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // Only entries carry log time, and a restarted replica resumes its clock at its last entry. In an idle cluster, that loses time:
@@ -106,7 +105,7 @@ func (r *Replica) noteStartedPeer(m *core.Message) {
 	}
 
 	started := false
-	r.core.Peers(func(p *progress.Progress) {
+	r.core.Peers(func(p *core.Progress) {
 		// The leader does not note the boot of a wiped peer, and such a peer never leads.
 		started = started || (p.ID == m.From && p.Boot < m.Boot && !p.Lost)
 	})

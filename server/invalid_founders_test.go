@@ -7,13 +7,12 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
 func TestInvalidFoundersLeaveTheDirectoryUsable(t *testing.T) {
 	t.Parallel()
 	var tooMany []core.ReplicaID
-	for id := range core.ReplicaID(quorum.VotersMax + 1) {
+	for id := range core.ReplicaID(confchange.VotersMax + 1) {
 		tooMany = append(tooMany, id+1)
 	}
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // lagPeriod is the interval at which a leader compares its followers' progress with the writes.
@@ -34,13 +33,13 @@ type lag struct {
 }
 
 // next returns the observation that follows g, when the leader's log ends at last.
-func (g lag) next(p *progress.Progress, last core.Index) lag {
+func (g lag) next(p *core.Progress, last core.Index) lag {
 	n := g
 	n.match = p.Match
 	n.entries = last - p.Match
 
 	switch {
-	case p.State == progress.Snapshot:
+	case p.State == core.ProgressSnapshot:
 		installed := g.snapshot != 0 && p.Match >= g.snapshot
 		n.snapshot = p.Stream.ID.Index
 		n.grew = 0
@@ -65,7 +64,7 @@ func (w *lags) watch() {
 	w.peers = nil
 	w.at = w.now
 	var outpaced []core.ReplicaID
-	w.replica.Core().Peers(func(p *progress.Progress) {
+	w.replica.Core().Peers(func(p *core.Progress) {
 		if p.ID == w.id || p.Lost || w.isQuiet(p) || p.Match+1 >= w.seen.First {
 			return
 		}

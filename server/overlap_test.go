@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -70,7 +69,7 @@ func (l *lab) latestRound(leader *Server) (round uint64) {
 	done := make(chan struct{})
 	l.must(leader.inbox.add(&request{kind: requestInspect, done: func(Result, error) { close(done) },
 		inspect: func(r *replica.Replica) {
-			r.Core().Peers(func(p *progress.Progress) { round = max(round, p.Round) })
+			r.Core().Peers(func(p *core.Progress) { round = max(round, p.Round) })
 		}}))
 	<-done
 	return round

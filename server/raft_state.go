@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -53,6 +52,6 @@ func (r *raftState) address(id core.ReplicaID) string {
 }
 
 // isQuiet reports whether a follower has been silent for so long that the leader should not wait for it.
-func (r *raftState) isQuiet(p *progress.Progress) bool {
+func (r *raftState) isQuiet(p *core.Progress) bool {
 	return p.QuietTicks >= 2*r.replica.Settings().ElectionTicks
 }

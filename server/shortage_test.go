@@ -17,7 +17,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -356,11 +355,11 @@ func TestFullReplacementCausesNoRetransmissionStorm(t *testing.T) {
 }
 
 // progressOf returns a leader's view of a peer.
-func (l *lab) progressOf(leader *Server, id core.ReplicaID) (found progress.Progress) {
+func (l *lab) progressOf(leader *Server, id core.ReplicaID) (found core.Progress) {
 	done := make(chan struct{})
 	l.must(leader.inbox.add(&request{kind: requestInspect, done: func(Result, error) { close(done) },
 		inspect: func(r *replica.Replica) {
-			r.Core().Peers(func(p *progress.Progress) {
+			r.Core().Peers(func(p *core.Progress) {
 				if p.ID == id {
 					found = *p
 				}

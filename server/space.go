@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/cause"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -184,8 +183,8 @@ func (s *space) dropOlderSnapshots() {
 	}
 
 	var older core.Snapshot
-	s.replica.Core().Peers(func(p *progress.Progress) {
-		if p.State == progress.Snapshot && p.Stream.ID.Index < latest {
+	s.replica.Core().Peers(func(p *core.Progress) {
+		if p.State == core.ProgressSnapshot && p.Stream.ID.Index < latest {
 			older = core.Snapshot{EntryID: p.Stream.ID, Size: p.Stream.Size, Checksum: p.Stream.Checksum}
 		}
 	})
@@ -291,19 +290,19 @@ func (s *space) trailingBytes(usual uint64) uint64 {
 // neededByFollowers returns how much of the log before the new snapshot the responsive followers still need.
 func (s *space) neededByFollowers() (bytes uint64) {
 	c, published := s.replica.Core(), s.publishingIndex
-	c.Peers(func(p *progress.Progress) {
+	c.Peers(func(p *core.Progress) {
 		has := p.Match
 		switch {
 		case p.ID == s.id || p.Lost || s.isQuiet(p):
 			return
-		case p.State == progress.Snapshot:
+		case p.State == core.ProgressSnapshot:
 			has = p.Stream.ID.Index
-		case p.State == progress.Probe:
+		case p.State == core.ProgressProbe:
 			has = p.Next - 1
 		}
 
 		needs := c.BytesAfter(min(has, published)) - c.BytesAfter(published)
-		allSent := p.State == progress.Replicate && p.Next > published
+		allSent := p.State == core.ProgressReplicate && p.Next > published
 		if needs <= s.policy.ShareBytes() {
 			bytes = max(bytes, needs)
 		} else if !s.replica.Fetches() && !allSent {
@@ -323,8 +322,8 @@ func (s *space) dataIsUnused() bool {
 	}
 	spent := latest.Index != 0 && !latest.IsMarker
 	if spent && s.seen.Role == core.RoleLeader {
-		c.Peers(func(p *progress.Progress) {
-			spent = spent && ((p.State != progress.Snapshot && p.Match > latest.Index) || s.isQuiet(p))
+		c.Peers(func(p *core.Progress) {
+			spent = spent && ((p.State != core.ProgressSnapshot && p.Match > latest.Index) || s.isQuiet(p))
 		})
 	}
 	return spent
@@ -340,9 +339,9 @@ func (s *space) markerWouldEndTransfer() bool {
 
 	latest := &s.latest
 	var sendsLatest, sendsOlder bool
-	s.replica.Core().Peers(func(p *progress.Progress) {
+	s.replica.Core().Peers(func(p *core.Progress) {
 		switch {
-		case p.State != progress.Snapshot:
+		case p.State != core.ProgressSnapshot:
 		case p.Stream.ID.Index == latest.Index:
 			sendsLatest = true
 		default:

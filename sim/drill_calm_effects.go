@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -53,12 +52,12 @@ func abnormalReplica(h *host, written core.Index) string {
 }
 
 // abnormalProgress describes an effect in p, which is the leader's view of the member id, or returns "".
-func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, written core.Index) string {
+func abnormalProgress(leader *host, id core.ReplicaID, p *core.Progress, written core.Index) string {
 	raft := leader.replica.Core()
 
 	// The leader knows that the member has the entry, and sends it further ones without waiting for each response. Busy
 	// would limit it to one append for each heartbeat, because the member's state machine has lagged.
-	if p.State != progress.Replicate || p.Match < written || p.Busy {
+	if p.State != core.ProgressReplicate || p.Match < written || p.Busy {
 		return fmt.Sprintf("the leader does not pipeline entries to replica %d: state %v, match %d of %d, busy %t",
 			id, p.State, p.Match, written, p.Busy)
 	}
@@ -82,8 +81,8 @@ func abnormalProgress(leader *host, id core.ReplicaID, p *progress.Progress, wri
 }
 
 // peersOf returns a leader's view of the replicas, by position. It is zero for a replica of which the leader has none.
-func (d *driller) peersOf(leader *core.Raft) []progress.Progress {
-	peers := make([]progress.Progress, len(d.hosts))
-	leader.Peers(func(p *progress.Progress) { peers[p.ID-1] = *p })
+func (d *driller) peersOf(leader *core.Raft) []core.Progress {
+	peers := make([]core.Progress, len(d.hosts))
+	leader.Peers(func(p *core.Progress) { peers[p.ID-1] = *p })
 	return peers
 }

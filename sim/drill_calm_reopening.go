@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // A leader limits the appends that it has in flight to a follower by a window, in messages and in bytes. When appends are lost,
 // it withholds a part of that window from use, and acknowledgements give it back. A leader that never gave it back would still
@@ -26,7 +23,7 @@ type windowCheck struct {
 	raft   *core.Raft // the leader's core, which remains readable even if its process ends during the write
 	// These are from before the write: the end of the leader's log, and its view of each replica, by position.
 	lastBefore  core.EntryID
-	peersBefore []progress.Progress
+	peersBefore []core.Progress
 }
 
 // observeWindows records the leader's windows before a write.
@@ -50,8 +47,8 @@ func (c *windowCheck) checkReopening() {
 }
 
 // checkPeer compares the leader's view of one replica before and after the write.
-func (c *windowCheck) checkPeer(before, after *progress.Progress) {
-	if before.State != progress.Replicate || after.State != progress.Replicate {
+func (c *windowCheck) checkPeer(before, after *core.Progress) {
+	if before.State != core.ProgressReplicate || after.State != core.ProgressReplicate {
 		return // the leader uses the window only while it pipelines entries
 	}
 	if after.Match <= before.Match {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // A leader that brings a replica up to date with a needless snapshot, with tiny appends, or by going back one entry at a time,
@@ -229,9 +228,9 @@ func findLogMismatch(leader, follower *core.Raft) logMismatch {
 
 // sendsSnapshot reports whether a leader is sending a snapshot to a peer.
 func sendsSnapshot(leader *host, peer core.ReplicaID) (sends bool) {
-	leader.replica.Core().Peers(func(p *progress.Progress) {
+	leader.replica.Core().Peers(func(p *core.Progress) {
 		if p.ID == peer {
-			sends = p.State == progress.Snapshot
+			sends = p.State == core.ProgressSnapshot
 		}
 	})
 	return sends

@@ -6,7 +6,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -157,7 +156,7 @@ func (l *priorityLoad) maybeAddEntry() {
 // targetHasWholeLog reports whether the leader knows that the target has all of its entries.
 func (l *priorityLoad) targetHasWholeLog() (whole bool) {
 	raft := l.leader.replica.Core()
-	raft.Peers(func(p *progress.Progress) {
+	raft.Peers(func(p *core.Progress) {
 		if p.ID == l.target.id {
 			whole = p.Match == raft.Status().Last.Index
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
@@ -96,12 +95,12 @@ func (d *driller) drillStream(leader int) drillEnd {
 }
 
 // streamTo returns the snapshot transfer from a leader to a peer, and reports whether no other peer has one.
-func (d *driller) streamTo(leader *host, peer core.ReplicaID) (s progress.Stream, alone bool) {
+func (d *driller) streamTo(leader *host, peer core.ReplicaID) (s core.SnapshotStream, alone bool) {
 	alone = true
-	leader.replica.Core().Peers(func(p *progress.Progress) {
+	leader.replica.Core().Peers(func(p *core.Progress) {
 		if p.ID == peer {
 			s = p.Stream
-		} else if p.State == progress.Snapshot {
+		} else if p.State == core.ProgressSnapshot {
 			alone = false
 		}
 	})

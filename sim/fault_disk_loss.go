@@ -7,7 +7,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -216,7 +215,7 @@ func (l *diskLoss) start() {
 	if l.leader >= 0 {
 		l.term = w.hosts[l.leader].role.term
 		last, knows := h.disk.memory.Durable().Last.Index, false
-		w.hosts[l.leader].replica.Core().Peers(func(p *progress.Progress) {
+		w.hosts[l.leader].replica.Core().Peers(func(p *core.Progress) {
 			knows = knows || (p.ID == h.id && p.Match > last)
 		})
 		if !knows {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
@@ -153,7 +152,7 @@ func (o *operator) invalidChange(c *core.Configuration) []core.Operation {
 		return []core.Operation{{Kind: confchange.Update, ID: o.anyOf(c.Voters),
 			Address: strings.Repeat("a", confchange.AddressBytesMax+1)}}
 	case 10:
-		ops := make([]core.Operation, 2*quorum.VotersMax+1)
+		ops := make([]core.Operation, 2*confchange.VotersMax+1)
 		for i := range ops {
 			ops[i] = core.Operation{Kind: confchange.AddVoter, ID: c.HighestID() + core.ReplicaID(i) + 1}
 		}

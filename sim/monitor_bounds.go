@@ -2,7 +2,6 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -45,9 +44,9 @@ func entriesBytes(entries []core.Entry) (bytes uint64) {
 
 // update forgets the appends that p has acknowledged. It forgets all if the leader has given them up as lost, which the
 // next append, after prev, may show.
-func (f *appendsInFlight) update(p *progress.Progress, prev core.Index) {
+func (f *appendsInFlight) update(p *core.Progress, prev core.Index) {
 	wentBack := len(f.appends) > 0 && f.appends[len(f.appends)-1].last != prev
-	if wentBack || p.State != progress.Replicate || p.Boot != f.boot || p.Match < f.match {
+	if wentBack || p.State != core.ProgressReplicate || p.Boot != f.boot || p.Match < f.match {
 		*f = appendsInFlight{appends: f.appends[:0], boot: p.Boot}
 	}
 
@@ -66,7 +65,7 @@ func (mon *replicaMonitor) checkAppendSent(m *core.Message) {
 	}
 	p := mon.peer(m.To)
 	f.update(&p, a.Prev.Index)
-	if len(a.Entries) == 0 || p.State != progress.Replicate {
+	if len(a.Entries) == 0 || p.State != core.ProgressReplicate {
 		return // heartbeats and probes are outside the window
 	}
 

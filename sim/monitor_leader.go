@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -58,7 +57,7 @@ func (cm *clusterMonitor) followedByMembers(l int) bool {
 	term, c := leader.role.term, leader.replica.Core().Configuration()
 
 	followed := true
-	leader.replica.Core().Peers(func(p *progress.Progress) {
+	leader.replica.Core().Peers(func(p *core.Progress) {
 		switch h := &cm.hosts[p.ID-1]; {
 		case !spec.Has(&c, p.ID):
 			followed = followed && (h.replica == nil || h.role.term <= term)

@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // A replica must react to a message in the step that delivers it, with or without faults. If it does not, a heartbeat
 // or a client's retry hides the bug, and the cluster is merely slower.
@@ -70,8 +67,8 @@ func (mon *replicaMonitor) unappliedMax() uint64 {
 func (mon *replicaMonitor) checkProbes(m *core.Message) {
 	r := mon.replica.Core()
 	s := r.Status()
-	r.Peers(func(p *progress.Progress) {
-		if p.ID == m.From && s.Term == m.Term && p.Boot == m.Boot && p.State == progress.Probe && !p.ProbeSent &&
+	r.Peers(func(p *core.Progress) {
+		if p.ID == m.From && s.Term == m.Term && p.Boot == m.Boot && p.State == core.ProgressProbe && !p.ProbeSent &&
 			!p.Lost && p.Next >= s.First {
 			mon.fail(PropertyPromises, "it has got %v from replica %d, and sends no probe", m, m.From)
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -142,9 +141,9 @@ func (q *request) mayGet(reason core.RefusalReason) bool {
 // fitVoter returns a description of a voter that leadership could be transferred to, or "".
 func (mon *replicaMonitor) fitVoter(only core.ReplicaID) (why string) {
 	c, least := mon.replica.Core().Configuration(), min(mon.configured.own.election, mon.configured.agreed.election)
-	mon.replica.Core().Peers(func(p *progress.Progress) {
+	mon.replica.Core().Peers(func(p *core.Progress) {
 		if p.ID != mon.id && (only == 0 || p.ID == only) && slices.Contains(c.Voters, p.ID) &&
-			p.QuietTicks < least && p.State == progress.Replicate && !p.Unfit && !p.Lost {
+			p.QuietTicks < least && p.State == core.ProgressReplicate && !p.Unfit && !p.Lost {
 			why = fmt.Sprintf("replica %d is a voter, in touch and fit", p.ID)
 		}
 	})
@@ -192,7 +191,7 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		holds = some(func(op core.Operation) bool { return op.Kind == confchange.Remove || op.Kind == confchange.Demote })
 	case core.RefusedQuorumSilent:
 		silent, least := false, min(mon.configured.own.election, mon.configured.agreed.election)
-		raft.Peers(func(p *progress.Progress) {
+		raft.Peers(func(p *core.Progress) {
 			silent = silent || p.QuietTicks >= least || p.Missing || p.Lost || (p.Unfit && p.Match < st.Commit)
 		})
 		holds = silent || some(adds) || mon.blocked.mayExplainRefusal(&c, change)

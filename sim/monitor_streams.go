@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
@@ -157,8 +156,8 @@ func (st *snapshotTransferCheck) afterTurn(term core.Term) {
 		turn.mayKeepOlder = st.previous.mayKeepOlder
 	}
 
-	raft.Peers(func(p *progress.Progress) {
-		transfer, inProgress := &st.peers[p.ID-1], p.State == progress.Snapshot
+	raft.Peers(func(p *core.Progress) {
+		transfer, inProgress := &st.peers[p.ID-1], p.State == core.ProgressSnapshot
 		if transfer.inProgress && (!inProgress || p.Stream.ID != transfer.snapshot) {
 			st.checkEndHasCause(p, &turn)
 		}
@@ -184,13 +183,13 @@ func (st *snapshotTransferCheck) longestSilence(peer core.ReplicaID, turn *leade
 }
 
 // checkBeginsInTime checks that the peer p has not been entitled to a transfer for more than H without having one.
-func (st *snapshotTransferCheck) checkBeginsInTime(p *progress.Progress, turn *leaderTurn) {
+func (st *snapshotTransferCheck) checkBeginsInTime(p *core.Progress, turn *leaderTurn) {
 	h, transfer := st.host, &st.peers[p.ID-1]
 
 	needsSnapshot := p.ID != h.id && p.Next < turn.firstStored
 	// A leader sends no snapshot to a peer that has been silent for T, or that it has marked as Lost, with a wiped disk.
 	mayGetOne := st.longestSilence(p.ID, turn) < h.electionTicksMin() && !p.Lost && !turn.snapshotUseless()
-	if !needsSnapshot || !mayGetOne || p.State == progress.Snapshot {
+	if !needsSnapshot || !mayGetOne || p.State == core.ProgressSnapshot {
 		transfer.neededSince = optionalTick{}
 		return
 	}
@@ -206,9 +205,9 @@ func (st *snapshotTransferCheck) checkBeginsInTime(p *progress.Progress, turn *l
 
 // checkEndHasCause is called when the transfer that the peer p had after the previous turn has ended, or has been replaced by
 // that of another snapshot.
-func (st *snapshotTransferCheck) checkEndHasCause(p *progress.Progress, turn *leaderTurn) {
+func (st *snapshotTransferCheck) checkEndHasCause(p *core.Progress, turn *leaderTurn) {
 	h, ended := st.host, &st.peers[p.ID-1]
-	replaced := p.State == progress.Snapshot
+	replaced := p.State == core.ProgressSnapshot
 
 	switch {
 	case p.Match >= ended.snapshot.Index:
@@ -254,9 +253,9 @@ func (st *snapshotTransferCheck) displacedByNewSnapshot(index core.Index, turn *
 }
 
 // checkSilentPeerFreed checks that the peer p has no transfer if it has been silent for 2 T.
-func (st *snapshotTransferCheck) checkSilentPeerFreed(p *progress.Progress) {
+func (st *snapshotTransferCheck) checkSilentPeerFreed(p *core.Progress) {
 	silentTicksMax := silentTimeoutsMax * uint64(st.host.w.scenario.ElectionTicks)
-	if p.State == progress.Snapshot && uint64(p.QuietTicks) >= silentTicksMax {
+	if p.State == core.ProgressSnapshot && uint64(p.QuietTicks) >= silentTicksMax {
 		st.host.fail(PropertySnapshotProgress,
 			"it still keeps a snapshot and the log after it for replica %d, which has been silent for %d ticks",
 			p.ID, p.QuietTicks)

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
@@ -37,7 +36,7 @@ import (
 //	tick 13   The peer reports 250 bytes. Nothing is required.
 //	tick 15   The peer has installed the snapshot. The leader must end the transfer, and send an append.
 //
-// A progress.Stream is the leader's record of a transfer. Its Offset is the number of bytes that the peer has acknowledged, and
+// A core.SnapshotStream is the leader's record of a transfer. Its Offset is the number of bytes that the peer has acknowledged, and
 // its Window is how many may be in flight. A Window of zero allows a single chunk.
 
 // chunkCheck checks those rules for one process. All times are ticks of its host's clock.
@@ -106,7 +105,7 @@ func (cc *chunkCheck) checkChunkSent(m *core.Message) {
 
 // beforeMessage is called before the replica, which is in the state s, receives m. If m is a response on which a leader must
 // act, it returns that leader's view of the sender, for checkResponse. Otherwise it returns a view whose ID is zero.
-func (cc *chunkCheck) beforeMessage(m *core.Message, s *core.SoftState) (sender progress.Progress) {
+func (cc *chunkCheck) beforeMessage(m *core.Message, s *core.SoftState) (sender core.Progress) {
 	h := cc.host
 	if s.Role != core.RoleLeader || m.Term != s.Term {
 		return sender
@@ -129,7 +128,7 @@ func (cc *chunkCheck) beforeMessage(m *core.Message, s *core.SoftState) (sender 
 
 // checkResponse is called when the leader has handled the response m. before is the result of beforeMessage. It selects the
 // row of the table that applies.
-func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) {
+func (cc *chunkCheck) checkResponse(m *core.Message, before *core.Progress) {
 	h := cc.host
 	after := h.peer(m.From)
 	if after.ID == 0 {
@@ -147,7 +146,7 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 		cc.checkCounted(m, &after) // even if the peer has restarted since it sent the response
 	}
 
-	if before.State != progress.Snapshot || after.Boot != before.Boot {
+	if before.State != core.ProgressSnapshot || after.Boot != before.Boot {
 		return // there was no transfer, or m shows that the peer has restarted, which ends it
 	}
 	stream, latest := &before.Stream, cc.latestChunkTo(m.Term, m.From)
@@ -180,14 +179,14 @@ func (cc *chunkCheck) checkResponse(m *core.Message, before *progress.Progress) 
 }
 
 // isSending reports whether the leader, whose view of a peer is p, is sending it the snapshot of stream.
-func isSending(p *progress.Progress, stream *progress.Stream) bool {
-	return p.State == progress.Snapshot && p.Stream.ID == stream.ID
+func isSending(p *core.Progress, stream *core.SnapshotStream) bool {
+	return p.State == core.ProgressSnapshot && p.Stream.ID == stream.ID
 }
 
 // checkCounted checks that the leader has taken from the response to a chunk all that it takes from that to an append: the
 // contact (QuietTicks), the match index, the heartbeat round that confirms reads (Round), and the send time from which a lease
 // runs (LeaseFrom).
-func (cc *chunkCheck) checkCounted(m *core.Message, after *progress.Progress) {
+func (cc *chunkCheck) checkCounted(m *core.Message, after *core.Progress) {
 	a := &m.InstallSnapshotResponse
 	if after.QuietTicks != 0 || after.Match < a.Match || after.Round < a.Round || after.LeaseFrom < a.Sent {
 		cc.host.fail(PropertySnapshotProgress, "it has got %v from replica %d, and does not count it as a response", m, m.From)
@@ -195,7 +194,7 @@ func (cc *chunkCheck) checkCounted(m *core.Message, after *progress.Progress) {
 }
 
 // endsNeedForSnapshot reports whether the response m shows that the peer can do without the rest of the transfer.
-func (cc *chunkCheck) endsNeedForSnapshot(m *core.Message, stream *progress.Stream, after *progress.Progress) bool {
+func (cc *chunkCheck) endsNeedForSnapshot(m *core.Message, stream *core.SnapshotStream, after *core.Progress) bool {
 	if m.Kind == core.KindInstallSnapshotResponse {
 		return after.Match >= stream.ID.Index // it has all that the snapshot covers
 	}
@@ -204,9 +203,9 @@ func (cc *chunkCheck) endsNeedForSnapshot(m *core.Message, stream *progress.Stre
 
 // checkEntriesResume checks that the leader has ended a transfer that is no longer needed, and does not leave the peer waiting
 // for a probe, which is the first append after a transfer.
-func (cc *chunkCheck) checkEntriesResume(m *core.Message, stream *progress.Stream, after *progress.Progress) {
+func (cc *chunkCheck) checkEntriesResume(m *core.Message, stream *core.SnapshotStream, after *core.Progress) {
 	h := cc.host
-	probeUnsent := after.State == progress.Probe && !after.ProbeSent
+	probeUnsent := after.State == core.ProgressProbe && !after.ProbeSent
 	// Entries before Status.First are not in memory, so the probe must wait until they have been read from the disk.
 	awaitsRead := h.replica.Fetches() && after.Next < h.replica.Core().Status().First
 
@@ -217,7 +216,7 @@ func (cc *chunkCheck) checkEntriesResume(m *core.Message, stream *progress.Strea
 }
 
 // checkAdvances checks that the link does not fall idle after the peer has acknowledged more bytes.
-func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, latest *sentChunk) {
+func (cc *chunkCheck) checkAdvances(m *core.Message, stream *core.SnapshotStream, latest *sentChunk) {
 	received := m.InstallSnapshotResponse.Received
 	if received == stream.Size {
 		return // nothing is left to send, and the peer is installing the snapshot
@@ -238,7 +237,7 @@ func (cc *chunkCheck) checkAdvances(m *core.Message, stream *progress.Stream, la
 // checkNextChunkSent checks that the leader has reacted to m with the chunk that begins where the peer's bytes end. It is enough
 // to test the latest chunk, because the leader sends exactly one if it has no window or has rewound. With a window, checkAdvances
 // calls this only if no byte is in flight, which is a violation.
-func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *progress.Stream, latest *sentChunk) {
+func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *core.SnapshotStream, latest *sentChunk) {
 	received := m.InstallSnapshotResponse.Received
 	if !latest.sentAtOnce || latest.offset != received {
 		cc.host.fail(PropertySnapshotProgress,

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 func TestChunkSizeViolatesItsOwnProperty(t *testing.T) {
@@ -41,7 +40,7 @@ func TestProgressWithinAWindowRestartsTheChunkTimeout(t *testing.T) {
 	timeoutTicks := 2 * uint64(w.scenario.HeartbeatTicks)
 
 	// The bytes up to 300 are in flight, and the peer acknowledges 100 of them just before the timeout.
-	stream := progress.Stream{Size: 1000, Window: 300}
+	stream := core.SnapshotStream{Size: 1000, Window: 300}
 	last := sentChunk{offset: 200, end: 300, timerStart: leader.clock.Delivered}
 	response := core.Message{Kind: core.KindInstallSnapshotResponse, From: leader.id%3 + 1}
 	response.InstallSnapshotResponse.Received = 100

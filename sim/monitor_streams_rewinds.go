@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // This file checks that a leader rewinds a snapshot transfer when it must: it goes back, and sends only the chunk at the first
 // byte that the peer lacks. Otherwise a single fault would stall the transfer, because the peer accepts chunks only in order.
@@ -18,7 +15,7 @@ import (
 //	tick 13   The peer answers a heartbeat. The timeout has not expired, so nothing is required yet.
 //	tick 15   The peer answers another. The leader must send the chunk again, and its next timeout may be 8 ticks.
 //
-// The checks read these fields of progress.Stream, the leader's record of the transfer, as they were before the response:
+// The checks read these fields of core.SnapshotStream, the leader's record of the transfer, as they were before the response:
 //
 //	Offset      the number of bytes that the peer has acknowledged
 //	TripTicks   the round trip as the leader has measured it; zero in the example, because only a window needs it
@@ -31,7 +28,7 @@ import (
 
 // showsDiscardedBytes reports whether the response a requires the leader to believe that the peer has discarded bytes that
 // it had acknowledged, as it does when it fails to store the snapshot.
-func showsDiscardedBytes(a *core.InstallSnapshotResponse, stream *progress.Stream) bool {
+func showsDiscardedBytes(a *core.InstallSnapshotResponse, stream *core.SnapshotStream) bool {
 	if a.Received >= stream.Offset {
 		return false
 	}
@@ -46,7 +43,7 @@ func showsDiscardedBytes(a *core.InstallSnapshotResponse, stream *progress.Strea
 }
 
 // checkDiscardHonored checks that the leader continues from the bytes that the peer still holds.
-func (cc *chunkCheck) checkDiscardHonored(m *core.Message, stream *progress.Stream, latest *sentChunk) {
+func (cc *chunkCheck) checkDiscardHonored(m *core.Message, stream *core.SnapshotStream, latest *sentChunk) {
 	// The leader rewinds for failed installations at most once in a tick. Otherwise each copy of a duplicated chunk could fail,
 	// and cause another. So it may ignore such a report if it has rewound in this tick already.
 	ignoresFailure := mayReportFailedInstall(&m.InstallSnapshotResponse) && !latest.sentAtOnce
@@ -59,12 +56,12 @@ func (cc *chunkCheck) checkDiscardHonored(m *core.Message, stream *progress.Stre
 // mayHaveRewoundInThisTick is true if the leader has recorded a rewind in this tick, and sometimes if it has not. RewoundAt
 // cannot be compared with the host's clock. So this tests two consequences of such a rewind: RewoundAt is not zero, and the
 // chunk that the rewind has sent has set timerStart to this tick.
-func (cc *chunkCheck) mayHaveRewoundInThisTick(stream *progress.Stream, latest *sentChunk) bool {
+func (cc *chunkCheck) mayHaveRewoundInThisTick(stream *core.SnapshotStream, latest *sentChunk) bool {
 	return stream.RewoundAt != 0 && latest.timerStart == cc.host.clock.Delivered
 }
 
 // checkRetransmits checks that the leader has reacted to m with a chunk, if the latest one has timed out.
-func (cc *chunkCheck) checkRetransmits(m *core.Message, stream *progress.Stream, latest *sentChunk) {
+func (cc *chunkCheck) checkRetransmits(m *core.Message, stream *core.SnapshotStream, latest *sentChunk) {
 	waited, timeout := cc.host.clock.Delivered-latest.timerStart, cc.timeoutMax(stream, latest)
 	if waited >= timeout && !latest.sentAtOnce {
 		cc.host.fail(PropertySnapshotProgress,
@@ -78,7 +75,7 @@ const chunkDoublings = 5
 
 // timeoutMax returns the longest time, in ticks, for which the leader may wait for the response to its latest chunk: two round
 // trips, plus a backoff. The backoff begins at 2 heartbeat intervals, and doubles with each timeout in a row, up to 64 intervals.
-func (cc *chunkCheck) timeoutMax(stream *progress.Stream, latest *sentChunk) uint64 {
+func (cc *chunkCheck) timeoutMax(stream *core.SnapshotStream, latest *sentChunk) uint64 {
 	// The monitor counts those timeouts itself, so as to catch a leader whose Repeats is too high. Each timeout but the first
 	// sends the same chunk as the one before it, so resends counts it. The first may send another chunk, and then leaves a sign:
 	//

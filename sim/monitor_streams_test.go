@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // A leader may give up a transfer if it has the next entry that the peer needs, or had it after the previous turn.
@@ -23,7 +22,7 @@ func TestTransferMayEndIfThePeerCanContinueWithEntries(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w, _ := quietWorld(t, 1, nil)
 			leader := &w.hosts[w.leader()]
-			peer := progress.Progress{ID: leader.id%3 + 1, State: progress.Probe, Match: peerMatch}
+			peer := core.Progress{ID: leader.id%3 + 1, State: core.ProgressProbe, Match: peerMatch}
 
 			transfers := snapshotTransferCheck{host: leader}
 			transfers.enterTerm(1)

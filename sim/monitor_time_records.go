@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // A restarted replica resumes its clock at its last entry, so restarts can lose the time between that entry and the leader's
 // clock. A deadline is then late by as much. This file checks the part of PropertyLogTime that bounds the delay. It does not wait
@@ -76,7 +73,7 @@ func (c *timeRecordCheck) noteStartedPeers(s *core.Status) {
 
 	// If entries are in flight, the state machine may have scheduled something only after the answer.
 	counts := followed && s.Applied == s.Last.Index
-	raft.Peers(func(p *progress.Progress) {
+	raft.Peers(func(p *core.Progress) {
 		if p.Boot <= c.boots[p.ID] {
 			return
 		}

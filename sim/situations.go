@@ -2,7 +2,6 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -34,7 +33,7 @@ func (w *world) mark(m check.Mark) {
 
 // sendsSnapshot reports whether the replica is sending a snapshot to any peer.
 func (h *host) sendsSnapshot() (sends bool) {
-	h.replica.Core().Peers(func(p *progress.Progress) { sends = sends || p.State == progress.Snapshot })
+	h.replica.Core().Peers(func(p *core.Progress) { sends = sends || p.State == core.ProgressSnapshot })
 	return sends
 }
 

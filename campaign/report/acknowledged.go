@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // leadership is a leader's view of every replica's progress, including its own. The logs alone do not show this,
@@ -13,7 +12,7 @@ import (
 type leadership struct {
 	id            core.ReplicaID
 	members       core.Configuration
-	peers         []progress.Progress
+	peers         []core.Progress
 	electionTicks uint32
 }
 
@@ -25,7 +24,7 @@ func (r *Recorder) leadership(replica int, step uint64) *leadership {
 		return nil
 	}
 	l := &leadership{id: s.last.ID, members: s.core.Configuration(), electionTicks: s.core.Settings().ElectionTicks}
-	s.core.Peers(func(p *progress.Progress) { l.peers = append(l.peers, *p) })
+	s.core.Peers(func(p *core.Progress) { l.peers = append(l.peers, *p) })
 	return l
 }
 

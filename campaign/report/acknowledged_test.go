@@ -5,13 +5,12 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 func TestWhoHasAcknowledged(t *testing.T) {
 	l := leadership{
 		id: 3, electionTicks: 10, members: core.Configuration{Voters: []core.ReplicaID{2, 3}, Learners: []core.ReplicaID{1}},
-		peers: []progress.Progress{{ID: 1, Match: 4}, {ID: 2, Match: 3}, {ID: 3, Match: 4}},
+		peers: []core.Progress{{ID: 1, Match: 4}, {ID: 2, Match: 3}, {ID: 3, Match: 4}},
 	}
 	if got, want := l.acknowledged(), "by r1 (a learner) up to entry 4, by r2 (a voter) up to entry 3"; got != want {
 		t.Errorf("it says %q, want %q", got, want)

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // The timeline says little about a stuck cluster, because what matters is what did not happen. The functions in this
@@ -83,14 +82,14 @@ func (l *leadership) holdsUp(looks []look, leader int) string {
 }
 
 // sending describes the state of replication to a lagging peer.
-func (l *leadership) sending(p *progress.Progress) string {
+func (l *leadership) sending(p *core.Progress) string {
 	text := fmt.Sprintf("the leader has yet to send it entry %d", p.Next)
 	switch {
-	case p.State == progress.Snapshot:
+	case p.State == core.ProgressSnapshot:
 		text = fmt.Sprintf("has %d of the %d bytes of a snapshot", p.Stream.Offset, p.Stream.Size)
-	case p.State == progress.Probe && p.ProbeSent:
+	case p.State == core.ProgressProbe && p.ProbeSent:
 		text = "gets no more until it has answered the probe that the leader sent last"
-	case p.State == progress.Probe:
+	case p.State == core.ProgressProbe:
 		text = fmt.Sprintf("the leader has yet to probe its log at entry %d", p.Next)
 	case p.Next > p.Match+1:
 		text = fmt.Sprintf("the leader has sent up to entry %d and waits for acknowledgements", p.Next-1)

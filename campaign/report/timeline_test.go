@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -154,14 +153,14 @@ func TestWhatHoldsUpALeader(t *testing.T) {
 		{func(_ *leadership, s *look) { s.Commit, s.Applied = 10, 10 }, "r2 has all entries, but its commit index is 9 and the leader's is 10."},
 		{func(l *leadership, _ *look) { l.peers[1].Lost = true }, "r2 does not count toward a quorum, because its disk lost entries."},
 		{func(l *leadership, _ *look) {
-			l.peers[1] = progress.Progress{ID: 2, Match: 3, Next: 4, State: progress.Replicate}
+			l.peers[1] = core.Progress{ID: 2, Match: 3, Next: 4, State: core.ProgressReplicate}
 		}, "r2 has acknowledged 3 of them, and the leader has yet to send it entry 4."},
 		{func(l *leadership, _ *look) {
-			l.peers[1] = progress.Progress{ID: 2, Match: 3, State: progress.Snapshot, Stream: progress.Stream{Offset: 5, Size: 7}}
+			l.peers[1] = core.Progress{ID: 2, Match: 3, State: core.ProgressSnapshot, Stream: core.SnapshotStream{Offset: 5, Size: 7}}
 		}, "r2 has acknowledged 3 of them, and has 5 of the 7 bytes of a snapshot."},
 	} {
 		l := &leadership{id: 1, members: core.Configuration{Voters: []core.ReplicaID{1, 2}}, electionTicks: 10,
-			peers: []progress.Progress{{ID: 1, Match: 9}, {ID: 2, Match: 9}}}
+			peers: []core.Progress{{ID: 1, Match: 9}, {ID: 2, Match: 9}}}
 		looks := []look{{up: true}, {up: true}}
 		s := &looks[0]
 		looks[1].Commit, looks[1].Applied, s.Term, s.terms = 9, 9, 1, []core.EntryID{{Term: 1, Index: 1}}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
@@ -55,7 +54,7 @@ func (rc *reconciler) spreadLeaders(led []*run) {
 	tasks.Each(transfers, transfersMax, func(t transfer) {
 		// A transfer refuses writes until its target has the whole log.
 		if st, err := t.Status(ctx); err == nil && slices.ContainsFunc(st.Followers, func(f server.Follower) bool {
-			return f.Replica == t.to && f.State == progress.Replicate.String() && f.Match+lagMax >= st.Commit
+			return f.Replica == t.to && f.State == core.ProgressReplicate.String() && f.Match+lagMax >= st.Commit
 		}) {
 			_ = t.Transfer(ctx, t.to) // a later round tries again
 		}

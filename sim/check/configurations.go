@@ -6,7 +6,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
@@ -175,7 +174,7 @@ func (c *Checker) checkCaughtUp(i int, id core.ReplicaID, before *core.Configura
 // hasSilentVoter reports whether leader i has not heard from a voter of conf for an election timeout, or has excluded it.
 func (c *Checker) hasSilentVoter(i int, conf *core.Configuration) (found bool) {
 	raft := c.replicas[i].core
-	raft.Peers(func(p *progress.Progress) {
+	raft.Peers(func(p *core.Progress) {
 		silent := p.Lost || p.QuietTicks >= raft.Settings().ElectionTicks
 		found = found || (silent && spec.Votes(conf, p.ID))
 	})
@@ -255,9 +254,9 @@ type allowedPeers struct {
 
 // peerScan is the state of one call of checkPeers. The Checker keeps it, so that the call does not allocate.
 type peerScan struct {
-	leader    int                      // the position of the leader that is being checked
-	nonMember core.ReplicaID           // a peer that it must not have, or zero
-	visit     func(*progress.Progress) // Checker.observePeer
+	leader    int                  // the position of the leader that is being checked
+	nonMember core.ReplicaID       // a peer that it must not have, or zero
+	visit     func(*core.Progress) // Checker.observePeer
 }
 
 // checkPeers: a leader replicates only to replicas that were members at some time since
@@ -285,7 +284,7 @@ func (c *Checker) checkFarewells(i int) *violation {
 	}
 	_, most := c.view.ElectionTicks()
 	gone := core.ReplicaID(0)
-	r.core.Peers(func(p *progress.Progress) {
+	r.core.Peers(func(p *core.Progress) {
 		if p.Leaving && p.QuietTicks > 2*most {
 			gone = p.ID
 		}
@@ -299,7 +298,7 @@ func (c *Checker) checkFarewells(i int) *violation {
 }
 
 // observePeer examines one peer for checkPeers and checkPeerDisksReported.
-func (c *Checker) observePeer(p *progress.Progress) {
+func (c *Checker) observePeer(p *core.Progress) {
 	leader := &c.replicas[c.peerScan.leader]
 	if k := c.position(p.ID); k != c.peerScan.leader && (k < 0 || leader.peers.members>>k&1 == 0) {
 		c.peerScan.nonMember = p.ID

@@ -5,7 +5,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -361,7 +360,7 @@ var brokenConfigurations = []breakage{
 		values: []string{"replica 3", "silent"},
 		breaks: func(w *fakeWorld) {
 			w.removed()
-			w.cores[0].peers = []progress.Progress{{ID: 1}, {ID: 2}, {ID: 3, Leaving: true, QuietTicks: 20}}
+			w.cores[0].peers = []core.Progress{{ID: 1}, {ID: 2}, {ID: 3, Leaving: true, QuietTicks: 20}}
 			w.c.AtEnd(1 << 0)
 			w.silent()
 			w.cores[0].peers[2].QuietTicks++
@@ -373,7 +372,7 @@ var brokenConfigurations = []breakage{
 		values: []string{"replicates to replica 4"},
 		breaks: func(w *fakeWorld) {
 			w.receive(w.message(core.KindAppendEntriesResponse, 3, 0))
-			w.cores[0].peers = []progress.Progress{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}
+			w.cores[0].peers = []core.Progress{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}
 			w.look(0)
 		},
 	},
@@ -934,7 +933,8 @@ var membershipSituations = []situation{
 	{MarkCatchUpRepeated, 0, func(w *fakeWorld) {
 		w.grow(1)
 		for _, target := range []core.Index{3, 4} {
-			w.cores[0].peers = []progress.Progress{{ID: 4, CatchUp: progress.CatchUp{Target: target}}}
+			w.cores[0].peers = []core.Progress{{ID: 4}}
+			w.cores[0].peers[0].CatchUp.Target = target
 			for range invariantEvery {
 				w.look(0)
 			}

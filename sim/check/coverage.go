@@ -4,7 +4,6 @@ import (
 	"math/bits"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -20,7 +19,7 @@ type coverage struct {
 	window   bool              // a window was full, in the current observation
 	started  uint64            // replicas that have ever started, as bits
 	looking  int               // the leader being observed
-	peerLook func(*progress.Progress)
+	peerLook func(*core.Progress)
 }
 
 // replicaCoverage is what coverage keeps of one replica.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -106,8 +105,8 @@ func (l *coverage) held(c *Checker, i int, j core.Index) {
 }
 
 // peer looks at the progress record p of leader l.looking.
-func (l *coverage) peer(p *progress.Progress) {
-	l.window = l.window || (p.State == progress.Replicate && p.Window.Full())
+func (l *coverage) peer(p *core.Progress) {
+	l.window = l.window || (p.State == core.ProgressReplicate && p.Window.Full())
 	targets := l.replicas[l.looking].targets
 	if k := int(p.ID) - 1; uint(k) < uint(len(targets)) && p.CatchUp.Target != targets[k] {
 		l.markIf(targets[k] != 0 && p.CatchUp.Target != 0 && !p.CatchUp.Done, MarkCatchUpRepeated)

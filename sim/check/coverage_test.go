@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -215,9 +214,8 @@ var situations = []situation{
 	}},
 
 	{MarkWindowFull, 0, func(w *fakeWorld) {
-		p := progress.Progress{ID: 2, State: progress.Replicate, Window: progress.NewWindow(1, 1)}
-		p.Window.Add(4, 1)
-		w.cores[0].peers = []progress.Progress{p}
+		// The zero window has no capacity, so it is full.
+		w.cores[0].peers = []core.Progress{{ID: 2, State: core.ProgressReplicate}}
 		for range invariantEvery {
 			w.look(0)
 		}

@@ -2,7 +2,6 @@ package check
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -13,7 +12,7 @@ import (
 //   - A replica reports its own disk as stalled only if nothing has become durable for an election timeout. It repeats that
 //     at most once in each timeout, unless the run changes the timeout or the threshold for a stall. The report is never
 //     required, because that threshold depends on the replica's measurements, and may be up to ten timeouts.
-//   - A leader reports a peer's disk if, and only if, its record of the peer (progress.Progress) says that it has failed.
+//   - A leader reports a peer's disk if, and only if, its record of the peer (core.Progress) says that it has failed.
 //     Lost means that the disk was wiped or rolled back, and is reported once in a term. Missing means that corruption has
 //     destroyed entries. That can happen again at each start (boot) of the peer, so it is reported once for each term and boot.
 //
@@ -103,8 +102,8 @@ func (c *Checker) checkPeerDiskReport(i int, e core.Event) *violation {
 		return c.excuse(exempt.ReportAfterStepDown)
 	}
 
-	var peer progress.Progress // it stays zero unless e is about a peer of the leader that has a position k
-	r.core.Peers(func(p *progress.Progress) {
+	var peer core.Progress // it stays zero unless e is about a peer of the leader that has a position k
+	r.core.Peers(func(p *core.Progress) {
 		if p.ID == e.Replica && k >= 0 {
 			peer = *p
 		}
@@ -146,7 +145,7 @@ func (c *Checker) checkPeerDisksReported(i int) *violation {
 
 	t := c.peerDiskReportsOfTerm(i)
 	unreported := core.ReplicaID(0)
-	r.core.Peers(func(p *progress.Progress) {
+	r.core.Peers(func(p *core.Progress) {
 		k := c.position(p.ID)
 		lostUnreported := p.Lost && t.lost>>k&1 == 0
 		missingUnreported := p.Missing && t.missingBoot[k] != p.MissingBoot

@@ -8,7 +8,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -81,7 +80,7 @@ type fakeCore struct {
 	invariant error
 	leased    bool
 	limits    core.Limits
-	peers     []progress.Progress
+	peers     []core.Progress
 	conf      *core.Configuration // what it reports as its configuration; nil: the last one in its log
 	founding  core.Configuration  // or that of its snapshot: in effect where its log begins
 	hole      core.Index          // an index that it pretends not to have; zero: none
@@ -162,7 +161,7 @@ func lastConfiguration(founding core.Configuration, entries []core.Entry) core.C
 	return founding
 }
 
-func (f *fakeCore) Peers(look func(*progress.Progress)) {
+func (f *fakeCore) Peers(look func(*core.Progress)) {
 	for i := range f.peers {
 		look(&f.peers[i])
 	}

@@ -2,7 +2,6 @@ package check
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -51,7 +50,7 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	if least != most || c.terms.at(term).asked != 0 {
 		return c.excuse(exempt.LeaseNotExpected)
 	}
-	r.core.Peers(func(p *progress.Progress) {
+	r.core.Peers(func(p *core.Progress) {
 		if k := c.position(p.ID); k >= 0 && (p.Lost || p.Missing || p.MissingBoot != 0) {
 			a.sent[k] = 0 // not all responses from a replica with a damaged disk count
 		}

@@ -4,12 +4,11 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // streaming has replica 0 send replica 1 the chunk at offset of a snapshot up to 3, after so many ticks.
 func (w *fakeWorld) streaming(ticks, offset uint64) {
-	w.cores[0].peers = []progress.Progress{{ID: 2, State: progress.Snapshot, BootSince: w.born}}
+	w.cores[0].peers = []core.Progress{{ID: 2, State: core.ProgressSnapshot, BootSince: w.born}}
 	w.atOnce, w.cores[0].st.Clock = true, w.cores[0].st.Clock+ticks
 	w.chunk(0, 1, 3, offset)
 	w.look(0)
@@ -105,7 +104,7 @@ func TestWhatMayBeSentAgain(t *testing.T) {
 	w.streaming(1, 0)
 	w.silent()
 
-	w.cores[0].peers[0].State = progress.Probe
+	w.cores[0].peers[0].State = core.ProgressProbe
 	w.look(0)
 	w.streaming(1, 0)
 	w.silent()
@@ -147,7 +146,7 @@ func TestTransferToARestartedPeerThatLeaves(t *testing.T) {
 func TestClaimIsVoidOnlyAfterCorruptionOfItsSender(t *testing.T) {
 	resendClaimedBytes := func(corrupted core.ReplicaID) *fakeWorld {
 		w := settled(t, 3)
-		w.cores[0].peers = []progress.Progress{{ID: corrupted, MissingBoot: 2}}
+		w.cores[0].peers = []core.Progress{{ID: corrupted, MissingBoot: 2}}
 		w.holds(40)
 		w.streaming(0, 0)
 		return w

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -35,14 +34,14 @@ func TestLeaderReleasesAnUnusedSnapshotWithinATick(t *testing.T) {
 
 	w.hand(0, 2)
 	w.publishes(0, 2, 2, 1)
-	leader.peers = []progress.Progress{{ID: 3, State: progress.Snapshot, Stream: progress.Stream{ID: leader.st.Snapshot}}}
+	leader.peers = []core.Progress{{ID: 3, State: core.ProgressSnapshot, Stream: core.SnapshotStream{ID: leader.st.Snapshot}}}
 	w.hand(0, 3)
 	w.publishes(0, 3, 2, 2)
 	nextTick()
 	nextTick()
 	w.silent()
 
-	leader.peers[0].State = progress.Probe
+	leader.peers[0].State = core.ProgressProbe
 	nextTick()
 	w.silent()
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	quorums "github.com/seaworthy-raft/seaworthy/core/quorum"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
@@ -64,7 +64,7 @@ func (s *Scenario) Check() error {
 
 func (s *Scenario) checkCluster() error {
 	if err := cmp.Or(
-		within("replicas", s.Replicas, 1, quorums.VotersMax),
+		within("replicas", s.Replicas, 1, confchange.VotersMax),
 		within("spares", s.Spares, 0, machinesMax-s.Replicas),
 		within("priorities length", len(s.Priorities), 0, s.Replicas),
 		within("tick_nanos", s.TickNanos, tickNanosMin, delayMax),

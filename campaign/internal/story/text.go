@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -168,7 +167,7 @@ func progressText(c *core.Raft) string {
 
 	own := c.Status().ID
 	var parts []string
-	c.Peers(func(p *progress.Progress) {
+	c.Peers(func(p *core.Progress) {
 		if p.ID == own {
 			parts = append(parts, fmt.Sprintf("it has match %d itself", p.Match))
 			return

@@ -7,7 +7,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/model"
 )
 
@@ -186,7 +185,7 @@ func (c *Cluster) showConfiguration(id core.ReplicaID) {
 }
 
 func (c *Cluster) showProgress(id core.ReplicaID) {
-	c.up(id).Raft.Peers(func(p *progress.Progress) {
+	c.up(id).Raft.Peers(func(p *core.Progress) {
 		if p.ID == id {
 			c.print("%d itself: match=%d", p.ID, p.Match)
 			return
@@ -195,13 +194,13 @@ func (c *Cluster) showProgress(id core.ReplicaID) {
 		if n := p.Window.Len(); n > 0 {
 			text += fmt.Sprintf(" inflight=%d bytes=%d", n, p.Window.Bytes())
 		}
-		if p.State == progress.Snapshot {
+		if p.State == core.ProgressSnapshot {
 			text += fmt.Sprintf(" snapshot=%v offset=%d of %d", p.Stream.ID, p.Stream.Offset, p.Stream.Size)
 		}
 		if p.QuietTicks > 0 {
 			text += fmt.Sprintf(" quiet=%d", p.QuietTicks)
 		}
-		if u := &p.CatchUp; *u != (progress.CatchUp{}) {
+		if u := &p.CatchUp; u.Target != 0 || u.Ticks != 0 || u.Done {
 			text += fmt.Sprintf(" round-to=%d round-ticks=%d caught-up=%t", u.Target, u.Ticks, u.Done)
 		}
 		if p.Blocked {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/model"
 )
 
@@ -123,7 +122,7 @@ func (s *space) choices(n *model.Node) (all []choice) {
 	for i := range s.changes {
 		offer(inputChange, i, Changes)
 	}
-	n.Raft.Peers(func(p *progress.Progress) {
+	n.Raft.Peers(func(p *core.Progress) {
 		if i := s.place(p.ID); i >= 0 && p.ID != n.ID() {
 			offer(inputSilence, i, Timeouts)
 			offer(inputTransfer, i, Transfers)

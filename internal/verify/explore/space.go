@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/corescript"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/model"
 )
@@ -148,7 +147,7 @@ const startEntriesMax = 10_000
 
 // round returns the latest ReadIndex round of a leader, and zero for other replicas.
 func round(n *model.Node) (latest uint64) {
-	n.Raft.Peers(func(p *progress.Progress) { latest = max(latest, p.Round) })
+	n.Raft.Peers(func(p *core.Progress) { latest = max(latest, p.Round) })
 	return latest
 }
 

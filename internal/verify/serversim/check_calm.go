@@ -9,7 +9,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -146,7 +145,7 @@ func (r *Replica) peersAreNormal(st *server.Status) error {
 	}
 
 	for _, f := range st.Followers {
-		normal := f.State == progress.Replicate.String() && f.Match >= st.Commit && !f.Outpaced
+		normal := f.State == core.ProgressReplicate.String() && f.Match >= st.Commit && !f.Outpaced
 		if st.Configuration.Votes(f.Replica) && !normal {
 			return fmt.Errorf("it has committed %d entries, and has the follower %+v", st.Commit, f)
 		}

@@ -1,9 +1,6 @@
 package transport
 
-import (
-	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
-)
+import "github.com/seaworthy-raft/seaworthy/core"
 
 // On a slow link, heartbeats would wait behind entries and snapshot chunks, and their responses behind forwarded
 // commands, long enough to cause elections. Reordering the send queue would not help, because the kernel buffers
@@ -33,9 +30,9 @@ func (k *Link) expedite(m *core.Message, r *core.Raft) {
 }
 
 func congested(r *core.Raft, id core.ReplicaID) (congested bool) {
-	r.Peers(func(p *progress.Progress) {
+	r.Peers(func(p *core.Progress) {
 		if p.ID == id {
-			congested = p.State != progress.Replicate || p.Window.Bytes() > congestedBytes
+			congested = p.State != core.ProgressReplicate || p.Window.Bytes() > congestedBytes
 		}
 	})
 	return congested

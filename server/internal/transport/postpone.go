@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // Each round of ReadIndex sends a heartbeat to every peer, although a quorum is enough. When rounds follow each other
@@ -59,7 +58,7 @@ func behindQuorum(r *core.Raft, peer core.ReplicaID, round uint64) bool {
 }
 
 func answeredRound(r *core.Raft, id core.ReplicaID) (round uint64) {
-	r.Peers(func(p *progress.Progress) {
+	r.Peers(func(p *core.Progress) {
 		if p.ID == id {
 			round = p.Round
 		}

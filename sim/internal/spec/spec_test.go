@@ -6,7 +6,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
 func ids(set int) (list []core.ReplicaID) {
@@ -45,12 +44,7 @@ func TestAgreesWithTheCore(t *testing.T) {
 		}
 		for set := range 16 {
 			yes := func(id core.ReplicaID) bool { return set>>(id-1)&1 != 0 }
-			won := c.Joint().Tally(func(id core.ReplicaID) quorum.Ballot {
-				if yes(id) {
-					return quorum.BallotYes
-				}
-				return quorum.BallotNo
-			}) == quorum.Won
+			won := c.IsQuorum(yes)
 			if Quorum(c, yes) != won {
 				t.Fatalf("%+v: Quorum of %v is %t", c, ids(set), !won)
 			}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // tryResignation asks a leader to resign, or to transfer leadership to any voter. It must choose the most suitable
@@ -16,9 +15,9 @@ func (c *isolatedCore) tryResignation(d *Rand) error {
 	const tag = 7
 	id, members, timeout := c.Status().ID, c.Configuration(), c.Settings().ElectionTicks
 	fitness, best := map[core.ReplicaID]uint64{}, uint64(0)
-	c.Peers(func(p *progress.Progress) {
+	c.Peers(func(p *core.Progress) {
 		if p.ID != id && slices.Contains(members.Voters, p.ID) && p.QuietTicks < timeout && !p.Unfit && !p.Lost &&
-			p.State != progress.Snapshot {
+			p.State != core.ProgressSnapshot {
 			fitness[p.ID] = uint64(1+p.Match)<<8 | uint64(members.Member(p.ID).Priority)
 			best = max(best, fitness[p.ID])
 		}
@@ -91,10 +90,10 @@ func (c *isolatedCore) tryWindows(d *Rand) error {
 func (c *isolatedCore) trySnapshot(unreadable bool) error {
 	st := c.Status()
 	streams := func() (latest, others int) {
-		c.Peers(func(p *progress.Progress) {
-			if p.State == progress.Snapshot && p.Stream.ID == st.Snapshot {
+		c.Peers(func(p *core.Progress) {
+			if p.State == core.ProgressSnapshot && p.Stream.ID == st.Snapshot {
 				latest++
-			} else if p.State == progress.Snapshot {
+			} else if p.State == core.ProgressSnapshot {
 				others++
 			}
 		})

@@ -8,7 +8,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -185,6 +184,6 @@ func (c replicaCollector) Collect(out chan<- prometheus.Metric) {
 	for _, f := range s.Followers {
 		peer := strconv.FormatUint(uint64(f.Replica), 10)
 		emit(peerLag, prometheus.GaugeValue, float64(s.Last.Index-min(f.Match, s.Last.Index)), peer)
-		emit(peerSnapshot, prometheus.GaugeValue, flag(f.State == progress.Snapshot.String()), peer)
+		emit(peerSnapshot, prometheus.GaugeValue, flag(f.State == core.ProgressSnapshot.String()), peer)
 	}
 }
