@@ -3,7 +3,9 @@ package kvapi
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"iter"
+	"reflect"
 	"slices"
 	"unicode/utf8"
 )
@@ -55,7 +57,11 @@ func (t Text) Pieces(size int) iter.Seq[string] {
 func (t *Text) UnmarshalText(b []byte) (err error) {
 	if code, ok := bytes.CutPrefix(b, base64Prefix); ok {
 		*t, err = base64.StdEncoding.AppendDecode(nil, code)
-		return err
+		if err != nil {
+			// A JSON decoder adds the path of the field to errors of this type only.
+			return &json.UnmarshalTypeError{Value: "invalid base64", Type: reflect.TypeFor[Text]()}
+		}
+		return nil
 	}
 	*t = bytes.Clone(b)
 	return nil

@@ -1,77 +1,80 @@
-// Package strictjson decodes JSON that people write: nothing is silently ignored, and an error says where the mistake
-// is and what was expected.
+// Package strictjson decodes JSON that people write, in any encoding of package textfile. Nothing is silently ignored. An
+// error names the line of a syntax error, or the path of a wrong field.
 package strictjson
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
+	"reflect"
 	"unicode/utf8"
+
+	sigsjson "sigs.k8s.io/json"
 
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
-// Unmarshal is json.Unmarshal, but accepts a byte order mark, and refuses unknown fields, repeated fields and invalid
-// UTF-8. encoding/json would let a second "if" replace the first, and so drop conditions.
+// Unmarshal is json.Unmarshal, but refuses invalid UTF-8, and fields that are unknown, repeated or in the wrong case.
+// encoding/json would let a second "if" replace the first, and so drop conditions.
+//
+// These checks do not reach into a value that has an UnmarshalJSON method, so such a method should call Unmarshal too.
 func Unmarshal[T any](text []byte, into *T) error {
 	text = textfile.Decode(text)
-	for at, valid := 0, utf8.Valid(text); !valid; {
-		r, size := utf8.DecodeRune(text[at:])
-		if r == utf8.RuneError && size == 1 {
-			return errorAt(text, at, errors.New("this is not UTF-8; save the text in that encoding"))
+
+	// The library would silently replace the invalid bytes of a string.
+	number := 0
+	for line := range bytes.Lines(text) {
+		number++
+		if !utf8.Valid(line) {
+			return fmt.Errorf("line %d: this is not UTF-8; save the text in that encoding", number)
 		}
-		at += size
 	}
-	if !json.Valid(text) {
-		return syntaxError(text)
+
+	wrongFields, err := sigsjson.UnmarshalStrict(text, into)
+	if len(wrongFields) > 0 {
+		return wrongFields[0]
 	}
-	if err := decode(text, into); err != nil {
-		return valueError(text, err, decode[T])
-	}
-	return checkRepeats(text)
+	return locate(text, err)
 }
 
-// Peek is like Unmarshal, but ignores the fields that T does not have. It serves to read a version first.
+// Peek is like Unmarshal, but checks only the syntax and the types of the fields that T has. It serves to read a version first.
 func Peek[T any](text []byte, into *T) error {
-	if text = textfile.Decode(text); !json.Valid(text) {
-		return syntaxError(text)
-	}
-	lenient := func(text []byte, into *T) error { return json.Unmarshal(text, into) }
-	if err := lenient(text, into); err != nil {
-		return valueError(text, err, lenient)
-	}
-	return nil
+	text = textfile.Decode(text)
+	return locate(text, sigsjson.UnmarshalCaseSensitivePreserveInts(text, into))
 }
 
-func decode[T any](text []byte, into *T) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	in.DisallowUnknownFields()
-	return in.Decode(into)
+// locate words an error of the library, which may be nil, in terms of the text instead of Go's types.
+func locate(text []byte, err error) error {
+	if isSyntax, offset := sigsjson.SyntaxErrorOffset(err); isSyntax {
+		// The offset counts the offending byte, which may itself be a line break.
+		before := text[:max(offset-1, 0)]
+		return fmt.Errorf("line %d: %w", 1+bytes.Count(before, []byte("\n")), err)
+	}
+
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	switch {
+	case !ok:
+		return err
+	case wrong.Field == "":
+		return fmt.Errorf("got %.40s, want %s", wrong.Value, typeName(wrong.Type))
+	}
+	return fmt.Errorf("field %q: got %.40s, want %s", wrong.Field, wrong.Value, typeName(wrong.Type))
 }
 
-// checkRepeats returns an error if an object of well-formed JSON has a field twice.
-func checkRepeats(text []byte) error {
-	var seen []map[string]bool // by depth
-	for s := (scanner{text: text}); s.next(); {
-		depth := len(s.open) - 1
-		if depth >= 0 && !s.open[depth].used { // the value is an opening bracket
-			seen = append(seen[:depth], nil)
-			depth--
-		}
-		if depth < 0 || s.open[depth].name == nil {
-			continue
-		}
-		name := s.open[depth].member()
-		folded := strings.ToLower(strings.ToUpper(name)) // encoding/json ignores case
-		if seen[depth][folded] {
-			return errorAt(text, s.open[depth].nameEnd, fmt.Errorf("the field %q appears twice", name))
-		}
-		if seen[depth] == nil {
-			seen[depth] = map[string]bool{}
-		}
-		seen[depth][folded] = true
+// typeName returns JSON's name for the values of t or, for a number, the name of Go's type, which gives the range.
+func typeName(t reflect.Type) string {
+	switch kind := t.Kind(); {
+	case kind == reflect.Pointer:
+		return typeName(t.Elem())
+	case reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
+		return "string"
+	case kind == reflect.Struct || kind == reflect.Map:
+		return "object"
+	case kind == reflect.Slice:
+		return "array"
+	default:
+		return kind.String()
 	}
-	return nil
 }

@@ -18,7 +18,9 @@ func TestDecode(t *testing.T) {
 		"\ufeffGjøa":                         "Gjøa",
 		"\xff\xfeG\x00\xf8\x00=\xd8\xa2\xde": "Gø🚢",
 		"\xfe\xff\x00G\x00\xf8":              "Gø",
-		"\xff\xfeG":                          "\xff\xfeG",
+		"\xff\xfeG":                          "\ufffd",
+		"Gj\xf8a":                            "Gj\xf8a",
+		"\ufeffGj\xf8a":                      "Gj\xf8a",
 	} {
 		if got := string(Decode([]byte(text))); got != want {
 			t.Errorf("Decode(%q) = %q, want %q", text, got, want)
@@ -29,46 +31,28 @@ func TestDecode(t *testing.T) {
 func TestReaderAgreesWithDecode(t *testing.T) {
 	for _, text := range []string{"", "a", "\ufeffGjøa", "\xff\xfe", "\xfe\xff\x00G\x00\xf8", "\xff\xfe=\xd8G\x00\xa2\xde=\xd8",
 		"\xff\xfe" + strings.Repeat("G\x00=\xd8\xa2\xde", 3000)} {
-		r, err := NewReader(iotest.HalfReader(strings.NewReader(text)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := io.ReadAll(r)
+		got, err := io.ReadAll(NewReader(iotest.HalfReader(strings.NewReader(text))))
 		if want := string(Decode([]byte(text))); err != nil || string(got) != want {
 			t.Errorf("%.20q is read as %.20q (%v), want %.20q", text, got, err, want)
 		}
 	}
 }
 
-func TestReadObject(t *testing.T) {
-	long := strings.Repeat("x", objectHeadBytes)
-	for name, tt := range map[string]struct {
-		text    string
-		size    int64 // pads the file, unless it is zero
-		refusal string
-	}{
-		"a small mistake":    {text: "[oops"},
-		"a large object":     {text: "\ufeff\n" + `{"tape":"` + long + `"}`},
-		"one that just fits": {text: `{"a":"` + long[len(`{"a":""}`):] + "\"}\n"},
-		"text":               {text: long + long, refusal: "JSON object"},
-		"an array":           {text: `["` + long + `"]`, refusal: "JSON object"},
-		"many objects":       {text: strings.Repeat("{}\n", objectHeadBytes), refusal: "JSON object"},
-		"a huge object":      {text: `{"a":"` + long, size: objectBytesMax + 1, refusal: "larger than"},
-	} {
-		file := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Truncate(file, max(tt.size, int64(len(tt.text)))); err != nil {
-			t.Fatal(err)
-		}
+func TestLimitAppliesToTheDecodedText(t *testing.T) {
+	for _, form := range []struct{ mark, letter string }{{"", "x"}, {"\ufeff", "x"}, {"\xff\xfe", "x\x00"}, {"\xfe\xff", "\x00x"}} {
+		for _, letters := range []int{1024, 1025} {
+			file := filepath.Join(t.TempDir(), "file")
+			if err := os.WriteFile(file, []byte(form.mark+strings.Repeat(form.letter, letters)), 0o600); err != nil {
+				t.Fatal(err)
+			}
 
-		got, err := ReadObject(file)
-		if tt.refusal == "" && (err != nil || string(got) != strings.TrimPrefix(tt.text, "\ufeff")) {
-			t.Errorf("%s: %d of %d bytes, %v", name, len(got), len(tt.text), err)
-		}
-		if tt.refusal != "" && (err == nil || !strings.Contains(err.Error(), tt.refusal)) {
-			t.Errorf("%s: %v, want %q", name, err, tt.refusal)
+			got, err := Read(file, 1)
+			if letters == 1024 && (err != nil || string(got) != strings.Repeat("x", letters)) {
+				t.Errorf("%q: %d bytes are read, %v", form, len(got), err)
+			}
+			if letters == 1025 && (err == nil || !strings.Contains(err.Error(), "larger than the limit of 1 KiB")) {
+				t.Errorf("%q: got the error %v for %d letters", form, err, letters)
+			}
 		}
 	}
 }

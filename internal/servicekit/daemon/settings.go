@@ -21,10 +21,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
-// Limits of the configuration file and of the file of members. No setting needs more than one list.
 const (
-	fileKiBMax = 256
-	depthMax   = 8
+	// configKiBMax bounds the configuration file. It is low because the time and memory that the TOML library spends on nested
+	// tables grow with the square of their depth. A file of this size that is one dotted key takes it about 900 MB.
+	configKiBMax = 16
+	// memberFileKiBMax bounds the file of members.
+	memberFileKiBMax = 256
 )
 
 // loadSettings fills the flags that were not given from the environment, and the remaining ones from the configuration
@@ -38,7 +40,7 @@ func (o *startOptions) loadSettings(flags *pflag.FlagSet) error {
 	if err := refuseDashes(flags); err != nil || o.configFile == "" {
 		return err
 	}
-	text, err := textfile.Read(o.configFile, fileKiBMax)
+	text, err := textfile.Read(o.configFile, configKiBMax)
 	if err != nil {
 		return err
 	}
@@ -60,14 +62,14 @@ func refuseDashes(flags *pflag.FlagSet) (err error) {
 	return err
 }
 
-// locate adds the line of the configuration file to an error that begins with the flag of a setting from there.
+// locate adds the name of the configuration file to an error that begins with the flag of a setting from there.
 func (o *startOptions) locate(err error) error {
 	if err == nil {
 		return nil
 	}
 	name, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "--"), " ")
-	if line := o.lines[strings.TrimRight(name, ":,")]; line != 0 {
-		return fmt.Errorf("%s: line %d: %w", o.configFile, line, err)
+	if o.fromFile[strings.TrimRight(name, ":,")] {
+		return fmt.Errorf("%s: %w", o.configFile, err)
 	}
 	return err
 }
@@ -108,10 +110,6 @@ func flagName(spelling string) string { return strings.ReplaceAll(strings.ToLowe
 
 // loadFile sets the flags that are not in given from TOML.
 func (o *startOptions) loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
-	if err := checkDepth(text); err != nil {
-		return err
-	}
-	o.lines = map[string]int{}
 	var file map[string]any
 	if _, err := toml.Decode(text, &file); err != nil {
 		if wrong, ok := errors.AsType[toml.ParseError](err); ok {
@@ -119,58 +117,25 @@ func (o *startOptions) loadFile(text string, flags *pflag.FlagSet, given map[str
 		}
 		return err
 	}
+
+	o.fromFile = map[string]bool{}
 	for _, key := range slices.Sorted(maps.Keys(file)) {
-		var err error
-		line := 0 // the library does not export the positions of keys
-		if at := regexp.MustCompile(`(?m)^[ \t\["']*` + regexp.QuoteMeta(key) + `[ \t"']*[=.\]]`).FindStringIndex(text); at != nil {
-			line = 1 + strings.Count(text[:at[0]], "\n")
-		}
 		switch f := flags.Lookup(flagName(key)); {
 		case f == nil || !inFile(f):
-			err = fmt.Errorf("there is no setting %q; %s start --help lists them", key, o.program.Name)
+			return fmt.Errorf("there is no setting %q; %s start --help lists them", key, o.program.Name)
 		case f.Name != key:
-			err = fmt.Errorf("there is no setting %q; write %s", key, f.Name)
+			return fmt.Errorf("there is no setting %q; write %s", key, f.Name)
 		case !given[key]:
-			o.lines[key] = line
-			if err = setFromTOML(f, file[key]); err != nil {
-				err = fmt.Errorf("%s: %w", key, err)
+			o.fromFile[key] = true
+			if err := setFromTOML(f, file[key]); err != nil {
+				return fmt.Errorf("%s: %w", key, err)
 			}
-		}
-		if err != nil && line != 0 {
-			return fmt.Errorf("line %d: %w", line, err)
-		} else if err != nil {
-			return err
 		}
 	}
 	return nil
 }
 
 func inFile(f *pflag.Flag) bool { return !has(f, notInFile) && f.Name != "help" }
-
-// tomlToken matches TOML's strings, even unfinished ones, its comments, and the characters that decide about nesting.
-var tomlToken = regexp.MustCompile(`(?s)"""(?:\\.|.)*?(?:"{3,5}|$)|'''.*?(?:'{3,5}|$)|"(?:\\.|[^"\n])*"?|'[^'\n]*'?|#[^\n]*|[\[\]{}.,=\n]`)
-
-// checkDepth refuses deep brackets and dotted keys, on which the TOML library would spend unbounded stack or time.
-func checkDepth(text string) error {
-	brackets, dots := 0, 0
-	for _, at := range tomlToken.FindAllStringIndex(text, -1) {
-		switch text[at[0]] {
-		case '[', '{':
-			brackets++
-		case ']', '}':
-			brackets--
-		case '.':
-			dots++
-		case ',', '=', '\n':
-			dots = 0
-		}
-		if max(brackets, dots) > depthMax {
-			return fmt.Errorf("line %d: lists, tables or dotted keys are nested more than %d deep; a value with dots needs quotes",
-				1+strings.Count(text[:at[0]], "\n"), depthMax)
-		}
-	}
-	return nil
-}
 
 // setFromTOML sets a flag, unless the value would lose something on its way from a TOML type to text.
 func setFromTOML(f *pflag.Flag, value any) error {

@@ -216,6 +216,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"# tokens go here\n":           "[]",
 		"# since May\nb\n#withdrawn\n": "[b]",
 		"\ufeff\n":                     "[]",
+		"\xff\xfea\x00\n\x00\n":        "[]",
 		"a\x00b\x00":                   "[]",
 	} {
 		if got, err := parseTokens("token", []byte(text)); fmt.Sprint(got) != want || (err != nil) != (want == "[]") {

@@ -85,12 +85,12 @@ func TestGoldenPlan1(t *testing.T) {
 
 func TestPlansAsPeopleWriteThem(t *testing.T) {
 	for text, says := range map[string]string{
-		"{\n\"format\": 1,\n}":                      "line 2: remove the comma",
-		"{\n\"pause\": \"1s\"}":                     `line 2: the field "pause" has a string`,
-		"{\"seed\": 1,\n\"seed\": 2}":               `line 2: the field "seed" appears twice`,
-		"{\"steps\": [\n{\"knd\": 1}]}":             `line 2: unknown field "knd"`,
+		"{\n\"format\": 1,\n}":                      "line 3: invalid character '}'",
+		"{\n\"pause\": \"1s\"}":                     `field "Plan.pause": got string`,
+		"{\"seed\": 1,\n\"seed\": 2}":               `duplicate field "seed"`,
+		"{\"steps\": [\n{\"knd\": 1}]}":             `unknown field "steps[0].knd"`,
 		"\xff\xfe{\x00}\x00":                        "the plan has format 0",
-		"{\"steps\":" + strings.Repeat("[", 20_000): "nested more than",
+		"{\"steps\":" + strings.Repeat("[", 20_000): "exceeded max depth",
 		strings.Repeat(" ", 1<<20+1):                "larger than the limit of 1024 KiB",
 	} {
 		name := t.TempDir() + "/plan.json"

@@ -11,7 +11,7 @@ import (
 )
 
 func TestLimitOfFilesAndPipes(t *testing.T) {
-	const limit = 2 * objectHeadBytes
+	const limit = 2 << 20
 	for _, pipe := range []bool{false, true} {
 		for _, size := range []int{limit, limit + 1} {
 			name := filepath.Join(t.TempDir(), "run")
@@ -28,7 +28,7 @@ func TestLimitOfFilesAndPipes(t *testing.T) {
 				write()
 			}
 
-			got, err := readObjectUpTo(name, limit)
+			got, err := readCounted(name, limit)
 			refused := err != nil && strings.Contains(err.Error(), "larger than 2 MiB")
 			if refused != (size > limit) || (!refused && string(got) != text) {
 				t.Errorf("%d bytes, pipe %t: %d bytes are read, %v", size, pipe, len(got), err)
