@@ -150,7 +150,7 @@ func (rc *reconciler) continueRestores() {
 }
 
 // review asks the other hosts about the replicas that have lost their groups, those that this host lacks, and contested
-// names. The answers go to the catalog; a v0.3.0 host mentions a removal only if it is asked for the name.
+// names. The answers go to the catalog.
 func (rc *reconciler) review(names []string) {
 	defer func() { rc.contests.log(rc.config.Logger, rc.contested()) }()
 	for _, i := range rc.catalog.Claims() {

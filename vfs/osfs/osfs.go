@@ -38,9 +38,9 @@ type Dir struct {
 	self     *os.File
 	lock     *os.File // nil if a read-only directory has no lock file
 	readOnly bool
-	syncing  sync.Mutex  // snapshots are saved on another goroutine
-	failed   error       // of Sync
-	named    *namedFiles // a pointer keeps Dir comparable, as released
+	syncing  sync.Mutex // snapshots are saved on another goroutine
+	failed   error      // of Sync
+	named    namedFiles
 
 	freeing    sync.WaitGroup // see removeGradually
 	freeingOne chan struct{}  // a lock; waiting for a Mutex would stop the clock of testing/synctest
@@ -58,7 +58,7 @@ func Open(path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{path: path, self: self, named: new(namedFiles), freeingOne: make(chan struct{}, 1)}
+	d := &Dir{path: path, self: self, freeingOne: make(chan struct{}, 1)}
 
 	d.lock, err = d.openLock()
 	if err != nil {
@@ -96,7 +96,7 @@ func OpenReadOnly(path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{path: path, self: self, named: new(namedFiles), readOnly: true}
+	d := &Dir{path: path, self: self, readOnly: true}
 	if _, err := self.Readdirnames(1); err != nil && err != io.EOF {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -173,7 +173,7 @@ func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
 		return nil, full(err)
 	}
 
-	opened := &file{File: f, named: d.named, stream: flags&os.O_CREATE != 0}
+	opened := &file{File: f, named: &d.named, stream: flags&os.O_CREATE != 0}
 	d.named.add(opened, name)
 	return opened, nil
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 
@@ -23,7 +22,7 @@ func TestTokenForOtherReplicas(t *testing.T) {
 		"no token":          {&Node{scheme: "http"}, "10.0.0.2:8000", false},
 	} {
 		c.node.transport = &bearer.Transport{Tokens: c.node.tokens}
-		q, err := c.node.peerRequest(t.Context(), c.address, http.MethodGet, "/v1/status", nil)
+		q, err := c.node.peerRequest(t.Context(), c.address, "/v1/status")
 		switch {
 		case (err != nil) != c.refused:
 			t.Errorf("%s: got the error %v", name, err)

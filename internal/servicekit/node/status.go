@@ -52,7 +52,7 @@ type Status struct {
 	// ClusterVersion is the one in effect, and SupportedVersion the highest that this build supports.
 	ClusterVersion   uint32 `json:"cluster_version,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
-	// ServiceRevision is the one in effect. It is zero in the key-value store, and v0.9.0 and earlier do not report it.
+	// ServiceRevision is the one in effect. It is zero in the key-value store.
 	ServiceRevision uint32 `json:"service_revision,omitempty"`
 	// Tick is the unit of log time, which all members share.
 	Tick time.Duration `json:"tick_ns,omitempty"`
@@ -77,7 +77,7 @@ type Status struct {
 	// RefusingWrites is how long this leader has been refusing writes because its log is full or its disk has stalled.
 	RefusingWrites time.Duration `json:"refusing_writes_ns,omitempty"`
 
-	// Disk is nil if the replica could not be asked, or runs an older build.
+	// Disk is nil if the replica could not be asked.
 	Disk *Disk `json:"disk,omitempty"`
 	// DigestTime is how long commands wait for each digest of the state, if that is a millisecond or more.
 	DigestTime time.Duration `json:"digest_ns,omitempty"`
@@ -200,9 +200,9 @@ func (s *Node) peerStatus(ctx context.Context, m Member, detail StatusDetail, in
 	}
 	path := "/v1/status"
 	if detail == WithActivity {
-		path += "?activity" // the first release ignores it
+		path += "?activity"
 	}
-	q, err := s.peerRequest(ctx, m.Client, http.MethodGet, path, nil)
+	q, err := s.peerRequest(ctx, m.Client, path)
 	if err != nil {
 		return err
 	}

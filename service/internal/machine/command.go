@@ -75,7 +75,7 @@ type Call struct {
 type Vetting uint8
 
 const (
-	// Unvetted is for a call from v0.5.0 or earlier, or from a cluster with such a member.
+	// Unvetted is for a call that was logged while a member ran v0.5.0 or earlier.
 	Unvetted Vetting = iota
 	// Vetted means that the other connected builds read the call as its proposer does.
 	Vetted

@@ -33,7 +33,7 @@ func (h *Handler) backup(q *web.Request) error {
 		_, err = q.W.Write(out.last)
 	}
 	if err == nil {
-		h.node.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request),
+		h.node.Logger.Info("a client has made a backup", "index", index, "client", q.RemoteAddr,
 			"disputed", q.W.Header().Get(kvapi.WarningHeader) != "")
 	} else if out.started {
 		panic(http.ErrAbortHandler) // so that the client sees that the backup is incomplete

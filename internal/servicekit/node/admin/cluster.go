@@ -25,7 +25,7 @@ func respond[T any](q *web.Request, answer T, err error) error {
 }
 
 func callerOf(q *web.Request) node.Caller {
-	return node.Caller{Address: web.Client(q.Request), LeaderOnly: q.LeaderOnly()}
+	return node.Caller{Address: q.RemoteAddr, LeaderOnly: q.LeaderOnly()}
 }
 
 func detailOf(q *web.Request) node.StatusDetail {

@@ -265,7 +265,7 @@ func (h *Handler) Observer(pattern string) Observer {
 		}
 		if h.node.Logger.Enabled(q.Context(), slog.LevelDebug) { // the arguments would be allocated
 			h.node.Logger.Debug("request", "route", pattern, "path", q.URL.Path, "status", status, "took", took,
-				"client", web.Client(q))
+				"client", q.RemoteAddr)
 		}
 	}
 }

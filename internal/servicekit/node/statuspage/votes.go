@@ -76,7 +76,6 @@ func (c *Cluster) checkVote(p *problems, name string, s *node.Status) {
 	case s.CannotVote:
 		p.add(warning, name, "cannot vote until a leader has sent it the entries that its disk has lost.", remedy)
 	case s.Missing:
-		// An earlier release says no more than this, even about a replica that is excluded.
 		p.add(warning, name, "does not count towards commits, and may be unable to vote, until a leader has sent it the entries",
 			"that its disk has lost.", remedy)
 	}

@@ -57,7 +57,7 @@ func (ps *Peers) Call(ctx context.Context, host string, r *Request) (a Answer, e
 
 	ps.Catalog.Learn(a.Facts)
 	if known := ps.Catalog.Directory(a.Directory); known.ID == 0 || a.Moved > known.Version {
-		// v0.4.0 and v0.5.0 announce their addresses only in their answers.
+		// An answer shows the host's address before the next exchange of catalogs does.
 		announced := catalog.Directory{ID: a.Directory, Address: addrs.Peer(a.Address), Version: a.Moved}
 		ps.Catalog.Learn(catalog.Facts{Directories: []catalog.Directory{announced}})
 	}

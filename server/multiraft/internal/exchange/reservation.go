@@ -37,7 +37,7 @@ const (
 	reservationsMax = 1 << 16
 )
 
-// ErrDraining is found by its text in the errors of other hosts, since a v0.3.0 host may have relayed it.
+// ErrDraining is found by its text in the errors of other hosts, which have no code for it.
 var ErrDraining = errors.New("it is being drained, and takes no replica")
 
 // Reservations holds those of one host. The zero value is ready for use.
