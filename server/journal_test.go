@@ -61,15 +61,7 @@ func (l *lab) twoSoleVoters() {
 
 func TestJournaledDirectoryIsOrdinaryOnlyAfterACleanStop(t *testing.T) {
 	inJournalLab(t, func(l *lab) {
-		identity := func() string {
-			text, err := os.ReadFile(filepath.Join(l.dirOf(1), "replica.json"))
-			l.must(err)
-			return string(text)
-		}
 		l.twoSoleVoters()
-		if text := identity(); !strings.Contains(text, `"format": 6`) || !strings.Contains(text, `"journal": true`) {
-			t.Errorf("earlier builds would open %s", text)
-		}
 		if why := stopsWith(l.t, l.config(1, foundedBy(1))); !strings.Contains(why, "journal") {
 			t.Errorf("a plain server stops with %s", why)
 		}
@@ -81,9 +73,6 @@ func TestJournaledDirectoryIsOrdinaryOnlyAfterACleanStop(t *testing.T) {
 		l.stop(1)
 		l.journal = nil
 		l.must(j.Close())
-		if text := identity(); !strings.Contains(text, `"format": 2`) {
-			t.Errorf("earlier builds cannot return to %s", text)
-		}
 		l.submit(l.start(1, foundedBy(1)), incrementN)
 		if l.get(l.servers[1], "n") != "6" {
 			t.Error("writes are lost")

@@ -354,22 +354,11 @@ func TestDetach(t *testing.T) {
 		var d tallyDisk
 		l.count(l.start(1, foundedBy(1), compactsEarly, d.open), 30)
 		l.stop(1)
-		format := func() int {
-			i, err := datadir.ReadIdentity(l.dirOf(1))
-			l.must(err)
-			return i.Format
-		}
-		if format() != 3 {
-			t.Error("a build that knows no markers would open the directory")
-		}
 		if err := Detach(l.dirOf(1), &tallyMachine{disk: new(tallyDisk)}); !errors.Is(err, ErrDirectory) {
 			t.Errorf("Detach with an empty state machine returns %v", err)
 		}
 		d.losePower()
 		l.must(Detach(l.dirOf(1), &tallyMachine{tally: d.committed, disk: &d}))
-		if format() != 1 {
-			t.Errorf("the directory still has format %d", format())
-		}
 		l.wantCount(l.start(1, foundedBy(1), tallyInMemory), 30)
 	})
 }

@@ -42,9 +42,6 @@ func TestSnapshotDirIsSetMovedAndUnset(t *testing.T) {
 			l.must(os.Rename(filepath.Join(second, f.Name()), filepath.Join(l.dirOf(1), "log", f.Name())))
 		}
 		l.snapshotOnce("", "4")
-		if text, err := os.ReadFile(filepath.Join(l.dirOf(1), "replica.json")); err != nil || !strings.Contains(string(text), `"format": 2`) {
-			t.Errorf("earlier builds cannot return to %s (%v)", text, err)
-		}
 		l.snapshotOnce(second, "5")
 	})
 }
@@ -117,13 +114,13 @@ func TestSnapshotDirHoldsBackupsAndIsMeasured(t *testing.T) {
 	})
 }
 
-// The files are a replica.json of format 4 and the owner file of its snapshot directory.
-func TestGoldenIdentity4(t *testing.T) {
+// The files are today's replica.json and the owner file of its snapshot directory. Format 4 of the former must still open.
+func TestGoldenIdentity(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		apart := filepath.Join(l.dirOf(1), "apart")
 		l.snapshotOnce(apart, "1")
-		for golden, name := range map[string]string{"identity-4": "replica.json", "snapshots-owner-1": "apart/snapshots.owner"} {
+		for golden, name := range map[string]string{"identity-6": "replica.json", "snapshots-owner-1": "apart/snapshots.owner"} {
 			got, err := os.ReadFile(filepath.Join(l.dirOf(1), name))
 			l.must(err)
 			got = regexp.MustCompile(`replica 1, [0-9a-f]{16}`).ReplaceAll(got, []byte("replica 1, 0123456789abcdef"))
@@ -135,5 +132,10 @@ func TestGoldenIdentity4(t *testing.T) {
 			l.must(os.WriteFile(filepath.Join(l.dirOf(1), name), want, 0o600))
 		}
 		l.snapshotOnce(apart, "2")
+
+		earlier, err := os.ReadFile("testdata/identity-4")
+		l.must(err)
+		l.must(os.WriteFile(filepath.Join(l.dirOf(1), "replica.json"), earlier, 0o600))
+		l.snapshotOnce(apart, "3")
 	})
 }

@@ -161,7 +161,7 @@ func TestSegmentBytes(t *testing.T) {
 
 // Every later build must read this identity file.
 func TestIdentityOfFormat3(t *testing.T) {
-	want := datadir.Identity{Format: 3, Cluster: 7, ID: 2, Markers: true, Storage: &datadir.StorageRecord{Life: wal.Life{1, 2}, Boots: 4, Used: true,
+	want := datadir.Identity{Format: 3, Cluster: 7, ID: 2, Storage: &datadir.StorageRecord{Life: wal.Life{1, 2}, Boots: 4, Used: true,
 		Founding: core.Configuration{Voters: []core.ReplicaID{1, 2}, Members: []core.Member{{ID: 2, Address: "b:1", Priority: 1}}}}}
 	if i, err := datadir.ReadIdentity(filepath.Join("testdata", "identity-3")); err != nil || !reflect.DeepEqual(i, want) {
 		t.Errorf("got %+v (%v), want %+v", i, err, want)

@@ -147,19 +147,14 @@ func (d *Dir) offlineOptions() wal.Options {
 	return wal.Options{SegmentBytes: system.At(d.path).SegmentBytes(), LoadBytes: offlineLoadBytes}
 }
 
-// removeMarker calls remove if the latest snapshot is a marker, and then records that the log has none. It asks the log
-// and not Identity.Markers, because the identity file may have been put back from an earlier time.
+// removeMarker calls remove if the latest snapshot is a marker.
 func (d *Dir) removeMarker(remove func(*openLog) error) error {
-	err := d.withLog(d.files, func(log *openLog) error {
+	return d.withLog(d.files, func(log *openLog) error {
 		if !log.state.Snapshot.IsMarker() {
 			return nil
 		}
 		return remove(log)
 	})
-	if err != nil {
-		return err
-	}
-	return d.Update(func(i *Identity) { i.Markers = false })
 }
 
 // discardMarker destroys the marker and the log after it, unless no leader could replace them.

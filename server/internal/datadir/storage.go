@@ -70,8 +70,10 @@ func (d *Dir) selectStorage(o *StorageOptions) (Storage, error) {
 	switch i := &d.identity; {
 	case o.Own == nil && i.Storage != nil:
 		return nil, refusef("the log of %s is in a storage of the application; set Config.Storage", d.path)
+	case o.Own == nil && o.Journal != nil:
+		return o.Journal.NewLog(o.Files, d.logOptions(o)), nil
 	case o.Own == nil:
-		return d.journaledLog(o)
+		return d.newLog(o), nil
 	case d.isNew:
 		i.Storage = &StorageRecord{Life: newLife(), Founding: o.Founding}
 	case i.Storage == nil:
