@@ -105,18 +105,16 @@ func (c *caller) run(cmd *cobra.Command, args []string) error {
 	ctx, cancel := c.withTimeout(cmd)
 	defer cancel()
 	text, err := c.program.client.Call(ctx, http.MethodGet, openapi.Path, nil)
-	switch refused, _ := errors.AsType[*client.Error](err); {
-	case err == nil:
-		if err := json.Unmarshal(text, &c.document); err != nil {
-			return fmt.Errorf("the description of the service cannot be read: %w", err)
-		}
-	case refused == nil || refused.Status != http.StatusNotFound:
-		return err
-	case !strings.Contains(refused.Message, "/v1/call/"):
+	if refused, _ := errors.AsType[*client.Error](err); refused != nil && refused.Status == http.StatusNotFound {
 		return errors.New("this cluster is not built on package service, so it has nothing to call; check --at")
-	case len(args) == 0:
-		return errors.New("this replica's build is too old to list its operations, but it can call them by name")
 	}
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(text, &c.document); err != nil {
+		return fmt.Errorf("the description of the service cannot be read: %w", err)
+	}
+
 	if len(args) == 0 && c.json {
 		_, err := c.out.Write(text)
 		return err
