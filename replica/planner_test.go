@@ -173,6 +173,115 @@ func TestPlannerExample(t *testing.T) {
 	}
 }
 
+// The limit is 100 bytes. Each row hands over one more entry, beginning with entry 11.
+func TestSizeOfTheLogCallsForSnapshots(t *testing.T) {
+	rows := []struct {
+		why      string
+		finishes bool // the snapshot in progress becomes durable first
+		bytes    uint64
+		begins   bool
+	}{
+		{why: "the count is below the limit", bytes: 99},
+		{why: "the count reaches the limit", bytes: 1, begins: true},
+		{why: "a snapshot is in progress", bytes: 120},
+		{why: "the entries during the snapshot count", finishes: true, bytes: 1, begins: true},
+		{why: "the count has restarted", finishes: true, bytes: 99},
+		{why: "the count passes the limit", bytes: 500, begins: true},
+		{why: "the excess is not carried over", finishes: true, bytes: 1},
+	}
+	for _, markers := range []bool{false, true} {
+		w := plannerWorld{planner: planner{markers: markers, everyBytes: 100}, handed: 10}
+		for _, row := range rows {
+			if row.finishes {
+				w.finish()
+				if at := w.next(w.handed); at != 0 {
+					t.Fatalf("markers %t, before %s: a snapshot begins at %d without a new entry", markers, row.why, at)
+				}
+			}
+			w.handed++
+			w.noteHanded(row.bytes, w.handed)
+
+			var want core.Index
+			switch {
+			case row.begins && markers:
+				want = w.handed - 1
+			case row.begins:
+				want = w.handed
+			}
+			if at := w.next(w.handed); at != want {
+				t.Fatalf("markers %t, %s: the next snapshot is at %d, want %d", markers, row.why, at, want)
+			}
+			w.step()
+		}
+	}
+}
+
+func TestNoLimitCallsForNoSnapshot(t *testing.T) {
+	var p planner
+	p.noteHanded(1<<40, 10)
+	if at := p.next(10); at != 0 {
+		t.Errorf("a snapshot begins at %d", at)
+	}
+}
+
+// Each row is a sequence of saves by a replica that uses markers: m and d are a marker and data that fail, and M and D succeed.
+func TestEachKindOfSnapshotBacksOffAlone(t *testing.T) {
+	for _, tt := range []struct {
+		saves                  string
+		markerTicks, dataTicks uint64 // the delays after the last save
+	}{
+		{"m", 20, 0},
+		{"d", 0, 20},
+		{"mmm", 80, 0},
+		{"mmmd", 80, 20},
+		{"ddm", 20, 40},
+		{"mmmmmmm", 640, 0},
+		{"mmMm", 20, 0},
+		{"ddM", 0, 40},
+		{"ddMd", 0, 80},
+		{"mmdD", 0, 0},
+		{"mmddDmd", 20, 20},
+	} {
+		p := planner{markers: true}
+		for _, save := range tt.saves {
+			p.began(save == 'd' || save == 'D')
+			if save == 'm' || save == 'd' {
+				p.failed(errNoSpace, 10)
+				continue
+			}
+			p.saved()
+			p.published()
+		}
+		if marker, data := p.compactRetry.ticksLeft, p.dataRetry.ticksLeft; marker != tt.markerTicks || data != tt.dataTicks {
+			t.Errorf("after %s, markers wait for %d ticks and data for %d, want %d and %d",
+				tt.saves, marker, data, tt.markerTicks, tt.dataTicks)
+		}
+	}
+}
+
+// A leader's snapshot at 12 covers the one that has failed. The count of failures starts again only if nothing is left to save.
+func TestBackoffAfterALeadersSnapshot(t *testing.T) {
+	for _, tt := range []struct {
+		handed, retry core.Index
+		nextDelay     uint64
+	}{
+		{handed: 12, retry: 0, nextDelay: 20},
+		{handed: 13, retry: 13, nextDelay: 40},
+	} {
+		p := failedPlanner()
+		p.noteLatest(&core.Snapshot{EntryID: core.EntryID{Index: 12}})
+		p.tick(20, tt.handed)
+		retry := p.next(tt.handed)
+
+		p.began(true)
+		delay := p.failed(errNoSpace, 10)
+		if retry != tt.retry || delay != tt.nextDelay {
+			t.Errorf("with entries up to %d, the retry is at %d and the next delay is %d ticks, want %d and %d",
+				tt.handed, retry, delay, tt.retry, tt.nextDelay)
+		}
+	}
+}
+
 // failedPlanner returns a planner whose first save, of a snapshot at 10, has failed. Its delay is 20 ticks.
 func failedPlanner() *planner {
 	p := new(planner)

@@ -14,6 +14,7 @@ import (
 //
 //	checkDiskUse    PropertyLeftovers    An idle write-ahead log holds no more disk space than it needs.
 //	checkRest       PropertyCalm         Each member comes to rest in the state that a restart would give it.
+//	                Snapshot Pace        It has then compacted its log (check.Checker.AtRest).
 //
 // The second check needs no list of what a fault may change. trial.Leftovers starts a second replica on a copy of the member's
 // shadow, which is an in-memory storage that has received the same writes as its disk. It compares all fields of the two
@@ -90,6 +91,7 @@ func (d *driller) awaitRest(h *host) {
 			differences = []string{err.Error()} // the second replica does not even start
 		}
 		if len(differences) == 0 {
+			d.checker.AtRest(h.index)
 			return
 		}
 		if waitedTimeouts == restTimeouts {

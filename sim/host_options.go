@@ -100,8 +100,8 @@ func (r *inputRecorder) Input(in *core.Input) {
 	}
 }
 
-// requestSnapshot passes a request to the replica, and returns its result.
-func (h *host) requestSnapshot(q replica.SnapshotRequest) replica.SnapshotRequest {
+// requestSnapshot passes a request to the replica.
+func (h *host) requestSnapshot(q replica.SnapshotRequest) {
 	exercised.Note(&h.w.fields, &q)
-	return h.replica.RequestSnapshot(q)
+	h.replica.RequestSnapshot(q)
 }

@@ -10,11 +10,12 @@
 //	                         OnPatience, OnEvict
 //	the replica's output     OnSend, OnSubmit, OnTask, OnAnswer, OnAnswered, OnResigned, OnTransferred,
 //	                         OnMembers, OnEvent, OnSaveFailed, OnError
-//	just after an input      OnLease, OnRequested, OnSnapshotRequested
-//	the disk                 OnFetched, OnSnapshotFailed, OnSnapshotUnreadable
+//	just after an input      OnLease, OnRequested
+//	the disk                 OnFetched, OnSnapshotFailed
 //	the state machine        OnApply, OnInstall or OnRestoreSkipped
 //	the end of each event    AfterEvent
 //	a process ends           OnCrash or OnPowerLoss
+//	the end of the calm      AtRest
 //	the end of the run       AtEnd
 //
 // The package also defines liveness: [MayStall] says when a cluster is excused from making progress, and [Pace] and
@@ -49,11 +50,7 @@
 //
 // The remaining checks find waste and false reports. Each group can be read alone:
 //
-//	snapshot_pace.go         when a snapshot begins
-//	snapshot_size.go           when the log has grown
-//	snapshot_requests.go       after a request
-//	snapshot_retry.go          after a failed save
-//	snapshot_persistent.go     the exemptions for state machines with their own disks
+//	snapshot_pace.go         how rarely and how often snapshots may be taken
 //	snapshot_release.go      which snapshots are kept
 //	compaction.go            how much log is kept
 //	writes.go                needless writes

@@ -9,17 +9,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// persistent gives replica i a persistent state machine, which takes a marker after each command.
-func (w *fakeWorld) persistent(i int) {
-	snapshots(w)
-	w.c.OnPersistent(i, core.EntryID{})
-}
-
-// beginsMarker has replica i, which has handed over the entries up to handed, begin a marker.
-func (w *fakeWorld) beginsMarker(i int, handed core.Index) {
-	w.c.OnTask(i, &replica.Task{Kind: replica.TaskSnapshot, Snapshot: w.snapshotAt(i, handed-1), Index: handed})
-}
-
 // misses has replica i report that its disk has lost the entries up to id.
 func (w *fakeWorld) misses(i int, id core.EntryID) {
 	w.cores[i].st.Missing = id
@@ -40,53 +29,6 @@ func (w *fakeWorld) heldAcknowledgement() *core.Message {
 
 // Each of these lies just outside an exemption.
 var brokenNearExemptions = []breakage{
-	{
-		name: "a persistent state machine takes no marker", property: PropertySnapshotPace, replica: 1, values: []string{"entry 3"},
-		breaks: func(w *fakeWorld) {
-			w.persistent(1)
-			w.hand(1, 3)
-			w.look(1)
-		},
-	},
-	{
-		name: "a persistent state machine takes a marker too soon", property: PropertySnapshotPace, replica: 1, values: []string{"entry 2"},
-		breaks: func(w *fakeWorld) {
-			w.persistent(1)
-			w.snapshotBytes = 1 << 20
-			w.hand(1, 3)
-			w.beginsMarker(1, 3)
-		},
-	},
-	{
-		name: "a failed marker is not tried again", property: PropertySnapshotPace, replica: 1, values: []string{"tick 20"},
-		breaks: func(w *fakeWorld) {
-			w.persistent(1)
-			w.tick = 0
-			w.hand(1, 3)
-			w.beginsMarker(1, 3)
-			w.c.OnSaveFailed(1, 20)
-			w.look(1)
-			w.tick = 20
-			w.look(1)
-		},
-	},
-	{
-		name: "the delay after failed markers does not grow", property: PropertySnapshotPace, replica: 1, values: []string{"2 failed saves"},
-		breaks: func(w *fakeWorld) {
-			w.persistent(1)
-			w.c.OnSaveFailed(1, 20)
-			w.c.OnSaveFailed(1, 20)
-		},
-	},
-	{
-		name: "no first snapshot after a start with evicted entries", property: PropertySnapshotPace, replica: 1, values: []string{"entry 3"},
-		breaks: func(w *fakeWorld) {
-			snapshots(w)
-			w.c.replicas[1].pace.size.estimated = true
-			w.hand(1, 3)
-			w.look(1)
-		},
-	},
 	{
 		name: "an acknowledgement leaves at a change of term", property: PropertyDurableSent, replica: 1, values: []string{"up to 5"},
 		breaks: func(w *fakeWorld) { w.send(w.heldAcknowledgement()) },
@@ -197,13 +139,6 @@ func TestExemptionsApplyAndAreCounted(t *testing.T) {
 			w.misses(1, core.EntryID{Term: 1, Index: 4})
 			w.commit(0, 4)
 		},
-		exempt.MarkerAfterFailedSave: func(w *fakeWorld) {
-			w.persistent(1)
-			w.hand(1, 3)
-			w.c.OnTask(1, &replica.Task{Kind: replica.TaskSnapshot, Snapshot: w.snapshotAt(1, 3), Index: 3})
-			w.c.OnSaveFailed(1, 20)
-			w.beginsMarker(1, 3)
-		},
 	} {
 		t.Run(e.String(), func(t *testing.T) {
 			w := settled(t, 3)
@@ -214,41 +149,4 @@ func TestExemptionsApplyAndAreCounted(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A joining replica can take a snapshot at the entry that adds it, but no marker, which ends one entry earlier.
-func TestMarkerWaitsForTheMembers(t *testing.T) {
-	w := settledWith(t, 3, 1)
-	w.learner()
-	last := w.cores[0].Status().Last.Index
-	w.follow(0, 3)
-	w.commit(3, last)
-
-	w.persistent(3)
-	w.hand(3, last)
-	w.look(3)
-	w.silent()
-	if exempt.Applied(w.c.exemptions, exempt.MembersUnknown) == 0 {
-		t.Error("no marker was due")
-	}
-}
-
-// A successful save of either kind ends the delay of markers, so the size limit applies again at once.
-func TestSuccessfulSaveEndsTheDelayOfMarkers(t *testing.T) {
-	w := settled(t, 3)
-	w.committedAt4()
-	w.persistent(1)
-	w.hand(1, 2)
-	w.beginsMarker(1, 2)
-	w.c.OnSaveFailed(1, 20)
-	w.look(1)
-
-	// The host forces a snapshot during that delay.
-	w.c.OnTakeSnapshot(1)
-	w.publishes(1, 2, 2, 1)
-	w.silent()
-
-	w.hand(1, 4)
-	w.look(1)
-	w.fired(PropertySnapshotPace, 1, "entry 4", "begins no other")
 }
