@@ -62,7 +62,6 @@ func (m *merger) take(c *Checkpoint, dir string) error {
 	if m.shards == nil {
 		m.Base, m.Wanted, m.Focus, m.Shard.Of, m.Executor = c.Base, c.Wanted, c.Focus, c.Shards, c.Executor
 		m.scenario = c.Scenario
-		m.plain = c.Focus == "" && c.Scenario == nil
 		m.shards, m.dirs = make([]*Checkpoint, c.Shards), make([]string, c.Shards)
 	}
 	for i, other := range m.shards { // All earlier shards agree, so one comparison is enough.

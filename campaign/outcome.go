@@ -51,8 +51,8 @@ type Outcome struct {
 	Unasked int
 
 	// Options.Execute may set these: the names of its own coverage marks that the run has reached, and the CPU time
-	// that the run has spent in other processes. A hunt without a scenario or code of the user's sets Reached to
-	// sim.Result.FieldsSet. With a schedule, it names the steps that a passing run has not executed.
+	// that the run has spent in other processes. With a schedule, Reached names the steps that a passing run
+	// has not executed.
 	Reached []string
 	CPU     time.Duration
 

@@ -86,9 +86,6 @@ func (o *Options) search(seed uint64) *Outcome {
 		r := o.simulate(so)
 		out := OutcomeOf(r, so.Focus)
 		out.Forks = so.Forks
-		if o.steers() {
-			out.Reached = r.FieldsSet
-		}
 		if out.abandoned {
 			return out
 		}

@@ -50,7 +50,6 @@ type Summary struct {
 	// MarkHits counts how often each coverage mark was reached, and MarkSeeds in how many seeds.
 	MarkHits, MarkSeeds [check.MarkCount]uint64
 	pairs               pairs
-	plain               bool          // the hunt is comparable to those in known.txt
 	scenario            *sim.Scenario // Options.Scenario
 	// FaultHits counts how often each kind of fault took effect, and FaultSeeds in how many seeds.
 	FaultHits, FaultSeeds [sim.FaultCount]uint64
@@ -109,7 +108,6 @@ func newSummary(o *Options) *Summary {
 	return &Summary{
 		Base: o.Base, Wanted: o.Shard.seeds(o.Seeds), For: o.For, Jobs: o.Jobs, Focus: o.Focus, Shard: o.Shard,
 		Verdicts: map[string]uint64{}, Executor: o.Executor, Reached: map[string]uint64{}, scenario: o.Scenario,
-		plain: o.Focus == "" && o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil,
 		began: time.Now(), cpuBegan: cputime.Process(),
 	}
 }
@@ -307,14 +305,6 @@ type SummaryLine struct {
 	// expected number of new pairs in the next run.
 	MarkPairs    uint64  `json:"mark_pairs"`
 	NewMarkPairs float64 `json:"new_mark_pairs"`
-	// KnownBugs is how many of the bug bank's bugs this many seeds find on average. It is set only for a hunt with no
-	// focus, scenario or custom code.
-	KnownBugs float64 `json:"known_bugs,omitempty"`
-
-	// FieldsNeverSet names the fields of the core's and the replica's options and requests that no seed has set, and
-	// ConstantsNeverLowered their size constants. Both are empty for a hunt with a scenario or custom code.
-	FieldsNeverSet        []string `json:"fields_never_set,omitempty"`
-	ConstantsNeverLowered []string `json:"constants_never_lowered,omitempty"`
 
 	Faults map[string]uint64 `json:"faults"` // how often each fault had an effect
 
@@ -359,10 +349,6 @@ func (s *Summary) Line() SummaryLine {
 	}
 	l.MarkPairs, _ = s.pairs.seen()
 	l.NewMarkPairs = s.newPairs()
-	l.FieldsNeverSet, l.ConstantsNeverLowered = s.unused()
-	if s.plain {
-		l.KnownBugs, _ = knownFound(s.Seeds)
-	}
 	for i := range s.MarkHits {
 		l.Marks[check.MarkNames[i]] = s.MarkHits[i]
 		l.MarkSeeds[check.MarkNames[i]] = s.MarkSeeds[i]

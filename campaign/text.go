@@ -1,7 +1,6 @@
 package campaign
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -418,16 +417,7 @@ func (s *Summary) recoveryText() string {
 func (s *Summary) coverageRows(row func(name, format string, args ...any)) {
 	reached, missing := reachedText(check.MarkNames[:], s.MarkHits[:])
 	row("coverage", "%s marks reached%s", reached, missing)
-	if seeds := s.fieldSeeds(); seeds != nil {
-		reached, missing = reachedText(exercised.Fields, seeds)
-		row("fields", "%s set%s", reached, missing)
-		reached, missing = reachedText(exercised.Constants, make([]uint64, len(exercised.Constants)))
-		row("constants", "%s lowered%s", reached, missing)
-	}
 	row("mark pairs", "%s", s.pairsText())
-	if s.plain {
-		row("known bugs", "%s", s.knownText())
-	}
 }
 
 // runners describes the workers or shards that ran the seeds.
@@ -515,10 +505,6 @@ func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 	counts("faults", sim.FaultNames[:], s.FaultHits[:], s.FaultSeeds[:])
 	counts("coverage marks", check.MarkNames[:], s.MarkHits[:], s.MarkSeeds[:])
 	s.writeDetails(&b)
-	if fields, constants := s.unused(); constants != nil {
-		fmt.Fprintf(&b, "fields that no seed has set\n  %s\n\n", cmp.Or(strings.Join(fields, "\n  "), "none"))
-		fmt.Fprintf(&b, "constants that no seed has lowered\n  %s\n\n", strings.Join(constants, "\n  "))
-	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

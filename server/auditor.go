@@ -36,12 +36,6 @@ func (a *auditor) accept(r *request) {
 	done, forwarded := r.done, r.term != 0
 	ticket := a.Accept(fmt.Sprintf("a request of kind %d (forwarded: %t)", r.kind, forwarded))
 	r.unanswered = true
-	switch r.kind {
-	case requestPropose, requestRead:
-		a.Requested(r.data, nil)
-	case requestChange:
-		a.Requested(nil, &r.change)
-	}
 	r.done = func(result Result, err error) {
 		if r.kind == requestPropose && err == nil {
 			from := r.origin.peer()

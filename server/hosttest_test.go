@@ -32,7 +32,6 @@ type checkedObserver struct {
 
 func (o checkedObserver) Sending(m *core.Message, _ core.EntryID) { o.Sent(m) }
 func (o checkedObserver) Broken(_ audit.Rule, detail string)      { o.t.Error(detail) }
-func (checkedObserver) Requested([]byte, *core.Change)            {}
 func (checkedObserver) Persisted(core.Term, core.EntryID)         {}
 func (checkedObserver) Replying(core.EntryID, []core.ReplicaID)   {}
 func (checkedObserver) Reported(*core.Status)                     {}

@@ -155,7 +155,7 @@ func (d *driller) concludeSnapshots(leader *host) bool {
 			wanted[i] = h.replica.Core().Status().Applied
 			q := replica.SnapshotRequest{Index: wanted[i], Data: true, Urgent: true}
 			d.checker.OnTakeSnapshot(h.index)
-			h.requestSnapshot(q)
+			h.replica.RequestSnapshot(q)
 		})
 	}
 

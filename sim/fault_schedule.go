@@ -7,7 +7,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
@@ -84,7 +83,7 @@ func (d *scheduler) step(i int) {
 		set = peers
 	}
 	u := undoing{i, plan.UndoneBy[a], set, peers, a != plan.ActCutIn, a != plan.ActCutOut}
-	w.result.FieldsSet = append(w.result.FieldsSet, exercised.Step(i))
+	w.result.ScheduleRun = append(w.result.ScheduleRun, i)
 	d.do(a, p, &u, target)
 	if u.act != plan.ActionCount && p.ForNanos != 0 {
 		d.undo = append(d.undo, u)

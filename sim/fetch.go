@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -60,10 +59,7 @@ func (h *host) retain() bool {
 	if h.w.now < h.disk.savesFailUntil {
 		t.BacklogBytes = 0
 	}
-	if t != h.retention {
-		h.retention = t
-		exercised.Note(&h.w.fields, &h.retention)
-	}
+	h.retention = t
 	before := h.dutiesAsked()
 	h.monitor.passRetention(t)
 	return h.dutiesAsked() != before
@@ -96,7 +92,6 @@ func (d *disk) appendFetch(h *host, wr *replica.Write) error {
 	if err != nil {
 		return err
 	}
-	exercised.Note(&w.fields, f)
 
 	w.result.fetchMarks[h.fetchMark(f, fault)]++
 	h.monitor.fetched(f, fault != fetchIntact)

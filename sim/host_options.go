@@ -2,7 +2,6 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -70,38 +69,4 @@ func (h *host) reportRead() bool {
 		return false
 	}
 	return true
-}
-
-// inputsNoted is how many inputs of each kind a run looks at. Looking at all would take longer than the run.
-const inputsNoted = 16
-
-// An inputRecorder notes the fields of the core's configuration and inputs.
-type inputRecorder struct {
-	w    *world
-	next replica.Recorder // of a monitor that follows the inputs too, or nil
-}
-
-// Start implements replica.Recorder.
-func (r *inputRecorder) Start(config *core.Config, state *core.State) {
-	exercised.Note(&r.w.fields, config)
-	if r.next != nil {
-		r.next.Start(config, state)
-	}
-}
-
-// Input implements replica.Recorder.
-func (r *inputRecorder) Input(in *core.Input) {
-	if noted := &r.w.inputs[in.Kind]; *noted < inputsNoted {
-		*noted++
-		exercised.Note(&r.w.fields, in)
-	}
-	if r.next != nil {
-		r.next.Input(in)
-	}
-}
-
-// requestSnapshot passes a request to the replica.
-func (h *host) requestSnapshot(q replica.SnapshotRequest) {
-	exercised.Note(&h.w.fields, &q)
-	h.replica.RequestSnapshot(q)
 }

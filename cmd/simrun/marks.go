@@ -17,17 +17,9 @@ each one, and ends with these estimates of what the hunt has covered:
 
   coverage    The marks that no run has reached. It says nothing about situations
               that have no mark.
-  fields      The fields of the options and requests of core and replica that no
-              seed has set, but not which values or combinations have occurred.
-  constants   The large size constants of core, replica and wal, whether or not a
-              run has reached one. This simulator cannot lower them; simrun server
-              lowers some.
   mark pairs  How many pairs of marks have occurred in one run, as a proxy for the
               states visited, and how soon a new pair is expected (a Good-Turing
-              estimate). It ignores triples, and the order of the marks.
-  known bugs  How many bugs of the bug bank a hunt of this length is expected to
-              find, from the seeds that each took. The simulator was developed
-              against these bugs, so an unknown one may be much harder.`,
+              estimate). It ignores triples, and the order of the marks.`,
 		Example: `  simrun marks
   simrun marks two-leaders ack-overwritten`,
 		RunE: func(_ *cobra.Command, names []string) error {

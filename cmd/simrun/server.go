@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,24 +44,6 @@ shows the stack of a busy goroutine.
 The summary says which of the server's error paths the hunt has reached; --marks
 lists them all.`
 	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
-	c.hunt.Flags().BoolVar(&s.guided, "guided", false, "mutate the plans that have reached rare code, in half of the long runs")
-	c.hunt.Flags().BoolVar(&s.reportErrors, "error-branches", false, "print which branches on err != nil the hunt has not taken")
-	c.hunt.MarkFlagsMutuallyExclusive("error-branches", "shard")
-	c.hunt.PostRunE = func(cmd *cobra.Command, _ []string) error {
-		if !s.reportErrors {
-			return nil
-		}
-		return internal(s.errors.Report(context.WithoutCancel(cmd.Context()), p.stdout))
-	}
-	c.hunt.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		if s.reportErrors && p.json {
-			return errors.New("--error-branches prints text, so it excludes --json")
-		}
-		if s.guided && (cmd.Flags().Changed("shard") || cmd.Flag("out").Value.String() == "") {
-			return errors.New("with --guided, only a saved plan repeats a failure, so it needs --out and excludes --shard")
-		}
-		return nil
-	}
 	c.replay.Example = c.examples("replay " + outDir + "/server-seed-42 --timeline")
 	c.shrink.Example = c.examples("shrink " + outDir + "/server-seed-42 --runs 1000")
 	for _, sub := range []*cobra.Command{c.hunt, c.run} {
@@ -73,26 +54,13 @@ lists them all.`
 		sub.Flags().BoolVar(&s.only.Wipes, "wipes", false, "give every seed a short run in which founders lose their disks")
 		sub.MarkFlagsMutuallyExclusive("groups", "short", "long", "wipes")
 	}
-	c.hunt.MarkFlagsMutuallyExclusive("guided", "short", "wipes")
 	cmd.AddCommand(p.serverTest())
 	return cmd
 }
 
 // serverSubject is our own server.
 type serverSubject struct {
-	only                 worker.Selection
-	guided, reportErrors bool
-	guide                worker.Guide
-	errors               worker.ErrorBranches
-}
-
-func (s *serverSubject) note(run *runner.Run) {
-	if s.guided {
-		s.guide.Note(run)
-	}
-	if s.reportErrors {
-		s.errors.Note(run)
-	}
+	only worker.Selection
 }
 
 func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {
@@ -106,13 +74,7 @@ func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, 
 	return r, internal(err)
 }
 
-func (s *serverSubject) draw(seed uint64) engine.Plan {
-	p := s.only.Draw(seed)
-	if p.Short != "" {
-		return p
-	}
-	return cmp.Or(s.guide.Draw(seed), p)
-}
+func (s *serverSubject) draw(seed uint64) engine.Plan { return s.only.Draw(seed) }
 
 func (s *serverSubject) load(name string) (engine.Plan, runner.Record, error) {
 	saved, err := worker.Load(name)

@@ -34,9 +34,6 @@ type workerSummaryLine struct {
 	ExitCode         int                     `json:"exit_code"`
 	MarkSeeds        map[string]uint64       `json:"mark_seeds"`
 	Uncrossed        []string                `json:"limits_never_crossed,omitempty"`
-	Unset            []string                `json:"fields_never_set,omitempty"`
-	Unused           []string                `json:"api_never_used,omitempty"`
-	Unlowered        []string                `json:"constants_never_lowered,omitempty"`
 	Unchecked        uint64                  `json:"seeds_unchecked,omitempty"`
 	Inconclusive     uint64                  `json:"seeds_inconclusive,omitempty"`
 	Vacuous          uint64                  `json:"seeds_vacuous,omitempty"`
@@ -89,26 +86,12 @@ func (p *program) workerResult(s *campaign.Summary) error {
 			fmt.Fprintf(&table, "%8s seeds  %s", humanize.Comma(int64(s.Reached[m.Name])), m.Text)
 		}
 	}
-	unset, fields := worker.UnsetFields(s.Reached)
-	unused, api := worker.UnusedAPI(s.Reached)
-	unlowered, constants := worker.UnloweredConstants(s.Reached)
-	if p.marks {
-		for _, name := range unset {
-			fmt.Fprintf(&table, "%8d seeds  set the field %s\n", 0, name)
-		}
-		for _, name := range unused {
-			fmt.Fprintf(&table, "%8d seeds  used %s\n", 0, name)
-		}
-		for _, name := range unlowered {
-			fmt.Fprintf(&table, "%8d seeds  lowered the constant %s\n", 0, name)
-		}
-	}
 	vacuous := runner.VacuousReasons(s)
 	unseen := runner.Unseen(s)
 	if p.json {
 		return campaign.WriteLine(p.stdout, workerSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
 			l.SimulatedSeconds, s.CPU.Seconds(), l.TraceHash, !strings.HasPrefix(s.Executor, runner.InexactPrefix), l.Interrupted,
-			p.code, seeds, uncrossed, unset, unused, unlowered,
+			p.code, seeds, uncrossed,
 			s.Reached[runner.Unchecked], s.Reached[runner.Inconclusive], s.Reached[runner.Vacuous],
 			s.Missing, s.Unfinished, missed, vacuous, unseen})
 	}
@@ -130,11 +113,6 @@ func (p *program) workerResult(s *campaign.Summary) error {
 	if len(marks) > 0 {
 		notes = "  coverage     " + coverageText("error paths reached", len(marks), missing) +
 			"  limits       " + coverageText("crossed", len(limits), uncrossed)
-	}
-	if fields > 0 {
-		notes += "  fields       " + coverageText("set", fields, unset) +
-			"  API          " + coverageText("used", api, unused) +
-			"  constants    " + coverageText("lowered", constants, unlowered)
 	}
 	if n := s.Reached[runner.Unchecked]; n > 0 {
 		notes += fmt.Sprintf("  unchecked    %s seeds, with a history that was too hard to check for linearizability\n", humanize.Comma(int64(n)))

@@ -14,9 +14,6 @@ import (
 // An Observer checks what a replica claims against the world around it. The replica calls it on its event loop, before
 // the claim has any effect.
 type Observer interface {
-	// Requested passes a command, a query or a membership change that the replica has queued. change is nil for the first
-	// two. It is called on the requester's goroutine, and must not block or keep its arguments.
-	Requested(data []byte, change *core.Change)
 	// Sending announces a message. acknowledged is the last entry that it declares durable, or zero. The term of that
 	// entry is zero if the entry has been compacted.
 	Sending(m *core.Message, acknowledged core.EntryID)

@@ -1,3 +1,5 @@
+// Package exercised names the steps of a scenario's schedule that runs have skipped. A test whose fault never happens
+// passes without proving anything, so hunts and tests report those steps.
 package exercised
 
 import (
@@ -7,14 +9,13 @@ import (
 	"strings"
 )
 
-// Step returns the name under which a run reports that it has executed step i of its schedule.
-func Step(i int) string { return fmt.Sprintf("schedule[%d]", i) }
-
 const skippedSuffix = " never ran"
 
 // Skipped returns the name under which a campaign counts the seeds that have not executed step i. what describes the
 // step. The name is a sentence for the user.
-func Skipped(i int, what string) string { return Step(i) + " (" + what + ")" + skippedSuffix }
+func Skipped(i int, what string) string {
+	return fmt.Sprintf("schedule[%d] (%s)%s", i, what, skippedSuffix)
+}
 
 // IsSkipped reports whether name comes from Skipped.
 func IsSkipped(name string) bool {

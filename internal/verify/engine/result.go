@@ -22,9 +22,6 @@ type Result struct {
 	// Exact reports whether the same plan yields the same hash.
 	Exact  bool   `json:"exact"`
 	Writes uint64 `json:"network_writes"`
-	// Coverage has a word FILE=BITMAP, in hexadecimal, for the branches that the run has taken in each file, if the worker
-	// records those.
-	Coverage string `json:"coverage,omitempty"`
 	// Inconclusive is the reason why a run that has not failed proves nothing about progress, or "".
 	Inconclusive string `json:"inconclusive,omitempty"`
 	// Vacuous is the reason why a run that has not failed has checked nothing, or "".

@@ -16,7 +16,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/recording"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -117,7 +116,6 @@ func (r *Replica) tuneSnapshots() {
 	usual := r.Server.Tuning()
 	eager := usual
 	eager.SnapshotInterval, eager.SnapshotBytes = 300*time.Millisecond, 16<<10
-	probe.UseFields(&eager)
 	if err := r.Server.Tune(eager); err != nil {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", r, eager, err))
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -283,7 +282,6 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	p.setOptions()
 	defer p.checkRecording()
 	change(c)
-	probe.UseFields(c)
 	w.Logf("%v starts", p)
 	p.startedMarked, p.resumed = p.Node.isMarked(), stateIndex(c.Machine) > 0
 	p.Server, err = server.Start(*c)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 )
 
 // Simulated goroutines take no time, so each finds one input at a time, and always wins the same races. The step lag makes
@@ -128,6 +127,9 @@ func (all *lags) draw(n *Node) time.Duration {
 	return 0
 }
 
+// modulePrefix begins the import paths of this module's packages.
+const modulePrefix = "github.com/seaworthy-raft/seaworthy/"
+
 // InProduct reports whether the mutex or channel that the calling goroutine is about to use belongs to the product, and
 // no simulated disk or network waits for the goroutine. Otherwise a pause could stop the simulation itself.
 func InProduct() bool {
@@ -135,7 +137,7 @@ func InProduct() bool {
 	frames := runtime.CallersFrames(stack[:runtime.Callers(kernelFrames, stack[:])])
 	product := false
 	for frame, more := frames.Next(); more; frame, more = frames.Next() {
-		name, own := strings.CutPrefix(frame.Function, probe.Module)
+		name, own := strings.CutPrefix(frame.Function, modulePrefix)
 		switch {
 		case strings.HasPrefix(name, "context."): // a cancellation may be shared with the simulation
 			return false

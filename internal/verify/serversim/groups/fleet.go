@@ -16,7 +16,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
@@ -323,7 +322,6 @@ func (f *fleet) RunProcess(p *serversim.Process) (err error) {
 		Listener: p.Listen(), Dial: p.DialTLS, TrustNetwork: p.Config.TrustNetwork, Logger: p.Config.Logger,
 		LogMemoryBytes: serversim.LogMemoryBytes,
 		Configure:      func(name string, c *server.Config) error { return f.configure(h, name, c) }}
-	probe.UseFields(&config)
 	h.Host, err = multiraft.Start(config)
 	if err != nil {
 		f.checkReleased(h, "a failed start")

@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/damage"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -430,7 +429,6 @@ func (f *fleet) configure(h *host, text string, c *server.Config) error {
 
 	m := f.newSequence(h, g, c)
 	c.Machine = m
-	probe.UseFields(c)
 	return m.load()
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -60,7 +59,6 @@ func (e *election) campaign(ctx context.Context, name string) {
 		active, cancel := e.world.UntilIdle(ctx)
 		led, lost := false, false
 		options := client.LockOptions{TTL: e.ttl, Value: []byte(name)}
-		probe.UseFields(&options)
 		err := e.client.Campaign(active, e.key, options,
 			func(term context.Context, l *client.Lock) error {
 				e.lead(term, l, name, time.Duration(random.Int64N(int64(2*e.ttl))))

@@ -8,24 +8,12 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // The commands in this file follow from the type kv.Command, so that a new field is used without a change here. The model
 // of a shelf predicts their replies.
-
-var _ serversim.Decoder = (*workload)(nil)
-
-// Decode implements serversim.Decoder.
-func (l *workload) Decode(data []byte) {
-	var c kv.Command
-	if kv.DecodeCommand(data, &c) == nil {
-		probe.UseFields(&c)
-	}
-}
 
 // sharedFields are those whose effect depends on other clients or on time, so that a shelf's model cannot predict it.
 var sharedFields = map[string]bool{

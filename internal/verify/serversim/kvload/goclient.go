@@ -13,7 +13,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
@@ -24,7 +23,6 @@ type goClient struct{ *client.Client }
 // newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
 func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
 	config := simclient.Config(l.world)
-	probe.UseFields(&config)
 	c, err := client.New(config)
 	if err != nil {
 		panic(err) // the addresses are constants
@@ -166,7 +164,6 @@ func (u *user) checkValid(request string, err error) {
 func (c *goClient) read(u *user, key string) (done *read) {
 	options := client.ReadOptions{Consistency: [...]string{"", "lease"}[u.Random.IntN(2)],
 		Hedge: time.Duration(u.Random.IntN(2)) * 3 * time.Millisecond}
-	probe.UseFields(&options)
 	r := &read{request: u.begin(), key: key}
 	u.world.Bounded("a read of the Go client", u.Timeout(), func(ctx context.Context) {
 		reply, err := c.Read(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}, options)

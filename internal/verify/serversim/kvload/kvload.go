@@ -18,7 +18,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
@@ -60,7 +59,6 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
 		options := l.secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
 			QuotaBytes: l.world.Plan.QuotaBytes})
-		probe.UseFields(&options)
 		redis := kvserver.NewRedis(p.Server, options)
 		frontend := daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: changes.Close}
 		setup := &daemon.Setup{Secrets: p.Secrets, ClientsMax: clientsMax, Logger: new(logqueue.Queue).Wrap(p.Logger)}

@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -99,7 +98,6 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 	} else if w.Random.IntN(2) == 0 {
 		options.Start, options.End, options.Prefix = w.prefix, string(kv.PrefixEnd([]byte(w.prefix))), ""
 	}
-	probe.UseFields(&options)
 	for change, err := range c.Watch(ctx, options) {
 		if err != nil {
 			w.checkEnd(err, from)

@@ -87,19 +87,6 @@ func TestGroupPlansDoNotDependOnTheFlag(t *testing.T) {
 	}
 }
 
-func TestMutationsAreValidAndLeaveTheirParentAlone(t *testing.T) {
-	for seed := range uint64(testsize.Reduce(20, 100)) {
-		parent := Draw(seed)
-		p := parent
-		for next := range uint64(20) {
-			p = p.Mutate(next)
-		}
-		if err := p.Check(); err != nil || !reflect.DeepEqual(parent, Draw(seed)) {
-			t.Fatalf("the mutation of seed %d is invalid (%v), or has changed its parent", seed, err)
-		}
-	}
-}
-
 func TestDealingKeepsEveryWeightInShortSequences(t *testing.T) {
 	weights := []int{1, 2, 0, 5, 12}
 	var counts [13]uint64

@@ -16,8 +16,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-// The worker is built from copies of the product's files, in which the constants of plan.Limits can be lowered, and each
-// branch records that it was taken. The copies keep their line numbers.
+// The worker is built from copies of the product's files, in which the constants of plan.Limits can be lowered. The
+// copies keep their line numbers.
 
 const probePackage = "github.com/seaworthy-raft/seaworthy/internal/verify/serversim/probe"
 
@@ -30,25 +30,11 @@ var observers = map[string]string{
 	// These metrics describe the real process, so they would differ between two runs.
 	"internal/servicekit/node/metrics/metrics.go:Handler": "m.Registry.Unregister(collectors.NewGoCollector()); " +
 		"m.Registry.Unregister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}));",
-
-	// See api.go.
-	"internal/servicekit/node/web/web.go:Run": "simprobe.Use(r.Pattern);",
-	"wal/wal.go:New": "simprobe.UseFields(&o);",
-	"internal/servicekit/node/admin/handler.go:ServeHTTP": "defer func() { simprobe.Use(q.Pattern) }();",
-	commandPackage + "/metrics.go:note":                   `if call.command != nil { simprobe.Use("` + commandPrefix + `" + call.name) };`,
 }
 
 // limitsByPackage returns the packages to instrument by their directory, each with its limits by the name of the constant.
-func limitsByPackage(root string) (map[string]map[string]plan.Limit, error) {
-	dirs, err := measuredPackages(root)
-	if err != nil {
-		return nil, err
-	}
-
+func limitsByPackage() map[string]map[string]plan.Limit {
 	all := map[string]map[string]plan.Limit{}
-	for _, dir := range dirs {
-		all[dir] = nil
-	}
 	for function := range observers {
 		all[path.Dir(function)] = nil
 	}
@@ -59,7 +45,7 @@ func limitsByPackage(root string) (map[string]map[string]plan.Limit, error) {
 		}
 		all[dir][constant] = l
 	}
-	return all, nil
+	return all
 }
 
 // instrument writes the copies to tmp, and returns replace together with them. A file that is replaced is copied from its
@@ -74,16 +60,12 @@ func instrument(root, tmp string, replace map[string]string) (map[string]string,
 		overlay[absolute] = replacement
 	}
 
-	packages, err := limitsByPackage(root)
-	if err != nil {
-		return nil, err
-	}
-	for dir, limits := range packages {
+	for dir, limits := range limitsByPackage() {
 		files, err := os.ReadDir(filepath.Join(root, dir))
 		if err != nil {
 			return nil, err
 		}
-		for i, file := range files {
+		for _, file := range files {
 			name := filepath.Join(root, dir, file.Name())
 			if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				continue
@@ -93,7 +75,7 @@ func instrument(root, tmp string, replace map[string]string) (map[string]string,
 			if err != nil {
 				return nil, err
 			}
-			source, _, err = rewrite(dir+"/"+file.Name(), source, limits, fmt.Sprint("simtaken", i))
+			source, err = rewrite(dir+"/"+file.Name(), source, limits)
 			if err != nil {
 				return nil, err
 			}
@@ -108,11 +90,8 @@ func instrument(root, tmp string, replace map[string]string) (map[string]string,
 
 // rewriter collects the changes to one file.
 type rewriter struct {
-	limits   map[string]plan.Limit
-	taken    string // the name of the file's array of branches
-	start    token.Pos
-	branches []branchSite
-	edits    []edit
+	limits map[string]plan.Limit
+	edits  []edit
 }
 
 // An edit replaces the text from one position up to another.
@@ -121,32 +100,22 @@ type edit struct {
 	text     string
 }
 
-// A branchSite is the place of a branch in its file.
-type branchSite struct {
-	// offset is that of the brace or colon after which it begins.
-	offset  int
-	onError bool
-}
-
-// rewrite returns the instrumented source of a file, and its branches in the order of their flags. name is relative to the
-// module's root.
-func rewrite(name string, source []byte, limits map[string]plan.Limit, taken string) ([]byte, []branchSite, error) {
+// rewrite returns the instrumented source of a file. name is relative to the module's root.
+func rewrite(name string, source []byte, limits map[string]plan.Limit) ([]byte, error) {
 	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
-	r := &rewriter{limits: limits, taken: taken, start: file.FileStart}
+	r := &rewriter{limits: limits}
 	r.insert(file.Name.End(), "; import simprobe %q", probePackage)
-	r.recordUses(name, file)
 	for _, d := range file.Decls {
 		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
 			r.insert(f.Body.Lbrace+1, "%s", observers[name+":"+f.Name.Name])
 			ast.Inspect(f.Body, r.visit)
 		}
 	}
-	r.insert(file.FileEnd, "\nvar %s [%d]bool\nfunc init() { simprobe.Cover(%q, %[1]s[:]) }\n",
-		taken, len(r.branches), name)
+	r.insert(file.FileEnd, "\nvar _ = simprobe.Declare\n") // the file may have no other use for the import
 
 	slices.SortStableFunc(r.edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
 	var out []byte
@@ -156,7 +125,7 @@ func rewrite(name string, source []byte, limits map[string]plan.Limit, taken str
 		out = append(out, e.text...)
 		done = e.to
 	}
-	return out, r.branches, nil
+	return out, nil
 }
 
 func (r *rewriter) insert(at token.Pos, format string, args ...any) {
@@ -165,13 +134,6 @@ func (r *rewriter) insert(at token.Pos, format string, args ...any) {
 
 func (r *rewriter) visit(n ast.Node) bool {
 	switch n := n.(type) {
-	case *ast.IfStmt:
-		r.cover(n.Body.Lbrace, n.Cond)
-	case *ast.CaseClause:
-		r.cover(n.Colon, n.List...)
-	case *ast.CommClause:
-		r.cover(n.Colon)
-
 	case *ast.GenDecl: // this and the next case need constants
 		return n.Tok == token.VAR
 	case *ast.ArrayType:
@@ -191,12 +153,6 @@ func (r *rewriter) visit(n ast.Node) bool {
 		r.lower(n)
 	}
 	return true
-}
-
-// cover marks the branch that begins after a brace or a colon.
-func (r *rewriter) cover(opening token.Pos, conditions ...ast.Expr) {
-	r.insert(opening+1, " %s[%d] = true;", r.taken, len(r.branches))
-	r.branches = append(r.branches, branchSite{int(opening - r.start), slices.ContainsFunc(conditions, testsForError)})
 }
 
 func (r *rewriter) lower(constant *ast.Ident) {
