@@ -42,8 +42,6 @@ type CampaignOptions struct {
 	HuntOptions
 	// Bases lists the first seeds, one for each hunt. It overrides Base.
 	Bases []uint64
-	// Both hunts each bug twice, with and without a focus. It overrides Focus.
-	Both bool
 	// Parallel is how many bugs are hunted concurrently; 0 means one per core. With more than one, each hunt has one
 	// worker unless Jobs is set.
 	Parallel int
@@ -115,7 +113,7 @@ func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*
 			return each(r, f)
 		}
 	}
-	t := &Table{bases: o.Bases}
+	t := &Table{}
 	type hunted struct {
 		finds []*Detection
 		err   error
@@ -136,7 +134,7 @@ func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*
 		for _, f := range failures {
 			seeds = append(seeds, f.Seed)
 		}
-		err = errors.Join(err, fmt.Errorf("seeds that fail without the bug too: %s", list(slices.Compact(seeds))))
+		err = errors.Join(err, fmt.Errorf("seeds that fail without the bug too: %v", slices.Compact(seeds)))
 	}
 	return t, err
 }
@@ -155,33 +153,26 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 		program = own
 	}
 
-	focuses := []bool{o.Focus}
-	if o.Both {
-		focuses = slices.Compact([]bool{r.Needs != "", false})
-	}
-	for _, focus := range focuses {
-		h, replayed := o.HuntOptions, false
-		h.Focus = focus
-		h.Env = slices.Concat(h.Env, env)
-		for _, base := range o.Bases {
-			h.Base = base
-			f, err := r.Hunt(ctx, program, unmutated, h)
-			if err == nil && f.Found && !replayed {
-				err = r.replay(ctx, program, env, f)
-				h.Dir, replayed = "", true // Writing a directory takes longer than most hunts.
-			}
-			all = errors.Join(all, err)
-			if ctx.Err() != nil {
-				return finds, all
-			}
-			if f == nil {
-				continue
-			}
-			finds = append(finds, f)
-			if o.Each != nil {
-				if err := o.Each(r, f); err != nil {
-					return finds, errors.Join(all, err)
-				}
+	h, replayed := o.HuntOptions, false
+	h.Env = slices.Concat(h.Env, env)
+	for _, base := range o.Bases {
+		h.Base = base
+		f, err := r.Hunt(ctx, program, unmutated, h)
+		if err == nil && f.Found && !replayed {
+			err = r.replay(ctx, program, env, f)
+			h.Dir, replayed = "", true // Writing a directory takes longer than most hunts.
+		}
+		all = errors.Join(all, err)
+		if ctx.Err() != nil {
+			return finds, all
+		}
+		if f == nil {
+			continue
+		}
+		finds = append(finds, f)
+		if o.Each != nil {
+			if err := o.Each(r, f); err != nil {
+				return finds, errors.Join(all, err)
 			}
 		}
 	}

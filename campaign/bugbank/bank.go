@@ -8,8 +8,7 @@
 //
 // A control is a patch that looks odd but is correct. Controls check that the simulator raises no false alarms.
 //
-// [CheckAll] compiles the patches, [HuntAll] measures how long each bug takes to find, and [Ablate] shows which bugs
-// are missed without a kind of fault.
+// [CheckAll] compiles the patches, and [HuntAll] measures how long each bug takes to find.
 package bugbank
 
 import (

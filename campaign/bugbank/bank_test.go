@@ -118,7 +118,7 @@ func TestBugsAreFound(t *testing.T) {
 			if !r.Expected(f.Check) {
 				t.Errorf("seed %d: seen by %s %s, expected %v: %s", f.Seed, f.Check.Verdict, f.Check.Property, r.Expect, f.Detail)
 			}
-			if err := r.Replay(t.Context(), program, f); err != nil {
+			if err := r.replay(t.Context(), program, nil, f); err != nil {
 				t.Error(err)
 			}
 			repro, err := campaign.ReadRepro(f.Folder)
@@ -346,16 +346,13 @@ func TestSeedThatFailsWithoutBug(t *testing.T) {
 	if f := finds["C1"]; f.Found || f.Seeds != 10 || f.ExitCode != 0 || !slices.Equal(f.FailsWithoutBug, passed) {
 		t.Errorf("found %+v, want nothing in 10 seeds", f)
 	}
-	var text, page strings.Builder
-	if err := errors.Join(table.Write(&text), table.WriteMarkdown(&page)); err != nil {
+	var text strings.Builder
+	if err := table.Write(&text); err != nil {
 		t.Fatal(err)
 	}
 	const heading = "\n\nThese seeds fail without the bug too, and count for no bug:\n\n"
 	if want := heading + "  run 100  (Sums)\n"; !strings.HasSuffix(text.String(), want) {
 		t.Errorf("no %q at the end of\n%s", want, text.String())
-	}
-	if want := heading + "- `run 100` (Sums)\n\n## By layer"; !strings.Contains(page.String(), want) {
-		t.Errorf("no %q in\n%s", want, page.String())
 	}
 }
 
@@ -405,73 +402,15 @@ func TestHuntAll(t *testing.T) {
 		t.Errorf("saw %v, want %v", seen, want)
 	}
 	var page strings.Builder
-	if err := table.WriteMarkdown(&page); err != nil {
+	if err := table.Write(&page); err != nil {
 		t.Fatal(err)
 	}
-	want := `# Bug bank: the cost of finding each bug
-
-Each bug was hunted once from each of these first seeds: 1 and 7.
-[Reliability](reliability.md#the-bug-bank) gives the command and the method.
-
-- "found" is the number of hunts that found the bug, out of all hunts.
-- Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile.
-- ">" marks a hunt that gave up. Such a hunt ranks as longer than all others.
-- "check" lists the checks that fired first.
-- "focus" lists the features that the bug needs.
-
-Bugs found by most of their unfocused hunts: 1 of 1, including 0 of the 0 hard ones.
-
-## By layer
-
-Medians over the bugs of each layer, and the bug that took the most seeds.
-
-| layer | bugs | found by every hunt | median seeds | median CPU s | hardest: seeds, CPU s |
-|---|---|---|---|---|---|
-| sums | 1 | 1 | 3 | 1.0 | B001: 3, 1.0 |
-
-## sums
-
-| bug | difficulty | found | seeds | deliveries | CPU s | check | focus |
-|---|---|---|---|---|---|---|---|
-| B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X |
-
-## controls
-
-| bug | difficulty | found | seeds | deliveries | CPU s | check | focus |
-|---|---|---|---|---|---|---|---|
-| C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X |
+	want := `bug   layer  difficulty  found  seeds (median)  CPU s (median)  deliveries (median)  check
+B001  sums   easy        2/2    3               1.0             0                    Sums x2
+C1    sums   control     0/2    >10             >2.0            >0                   -
 `
 	if page.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", page.String(), want)
-	}
-}
-
-// Of two detections from the same first seed, the later one counts. Focused and unfocused hunts are kept apart.
-func TestReadTable(t *testing.T) {
-	b := &Bank{Bugs: []*Bug{{ID: "B001"}, {ID: "B002", Layer: "sums", Difficulty: "easy"}}}
-	table, err := ReadTable(b, strings.NewReader(`{"row":"B002","base":7,"found":false,"seeds":10}
-{"row":"B002","base":1,"found":true,"seeds":3}
-{"row":"B002","base":7,"found":true,"seeds":5}
-{"row":"B002","base":1,"focus":"P","found":true,"seeds":2}
-{"row":"B002","base":7,"focus":"P","found":true,"seeds":1}
-`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var page strings.Builder
-	if err := table.WriteMarkdown(&page); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"first seeds: 1 and 7.", "| B002 | easy | 2/2 | 5, 5 |", "| 2/2 | 2, 2 | 0, 0 | 0.0, 0.0 |"} {
-		if !strings.Contains(page.String(), want) {
-			t.Errorf("no %q in\n%s", want, page.String())
-		}
-	}
-	if strings.Contains(page.String(), "B001") {
-		t.Errorf("a row that was not hunted is in\n%s", page.String())
-	}
-	if _, err := ReadTable(b, strings.NewReader(`{"row":"B003"}`)); err == nil {
-		t.Error("a find of no row is taken")
 	}
 }
 
@@ -571,7 +510,7 @@ func TestHunt(t *testing.T) {
 	}
 
 	t.Setenv("SIMRUN_REPLAY", lineSeed2)
-	if err := r.Replay(t.Context(), program, f); err != nil {
+	if err := r.replay(t.Context(), program, nil, f); err != nil {
 		t.Error(err)
 	}
 	for name, line := range map[string]string{
@@ -581,13 +520,13 @@ func TestHunt(t *testing.T) {
 		"nothing":         "",
 	} {
 		t.Setenv("SIMRUN_REPLAY", line)
-		if err := r.Replay(t.Context(), program, f); err == nil {
+		if err := r.replay(t.Context(), program, nil, f); err == nil {
 			t.Errorf("replay with %s is taken", name)
 		}
 	}
 	t.Setenv("SIMRUN_EXIT", "1")
 	t.Setenv("SIMRUN_REPLAY", lineSeed2)
-	if err := r.Replay(t.Context(), program, f); err == nil {
+	if err := r.replay(t.Context(), program, nil, f); err == nil {
 		t.Error("replay with another exit code is taken")
 	}
 

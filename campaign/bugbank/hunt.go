@@ -27,8 +27,6 @@ type HuntOptions struct {
 	Jobs int
 	// Focus gives every scenario the features that the bug needs.
 	Focus bool
-	// Without names features to remove from every scenario. It is ignored if Focus is set.
-	Without string
 	// Dir is where failing seeds write their directories.
 	Dir string
 	// CPU is the CPU time, summed over all cores, after which a hunt gives up between two
@@ -88,8 +86,6 @@ func (r *Bug) Hunt(ctx context.Context, program, unmutated string, o HuntOptions
 	f := &Detection{Bug: r.ID, Base: o.Base}
 	if o.Focus {
 		f.Focus = r.focus()
-	} else if o.Without != "" {
-		f.Focus = "-" + o.Without
 	}
 	for piece := o.firstPiece(); ; piece = o.nextPiece(f, piece) {
 		before := f.passedOver()
@@ -208,12 +204,8 @@ func (r *Bug) runSeeds(ctx context.Context, program string, o *HuntOptions, focu
 	return lines, code, nil
 }
 
-// Replay replays a detection from its directory. It returns an error unless the run and its result are the same.
-func (r *Bug) Replay(ctx context.Context, program string, f *Detection) error {
-	return r.replay(ctx, program, nil, f)
-}
-
-// replay is Replay with additional environment variables.
+// replay replays a detection from its directory, with additional environment variables. It returns an error unless the
+// run and its result are the same.
 func (r *Bug) replay(ctx context.Context, program string, env []string, f *Detection) error {
 	if f.Folder == "" {
 		return fmt.Errorf("%s: seed %d left no directory", r.ID, f.Seed)

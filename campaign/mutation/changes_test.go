@@ -153,7 +153,7 @@ func TestOnlySeedsThatReachAMutantRunWithIt(t *testing.T) {
 		return func(_ context.Context, env string) (outcome, error) {
 			if file, ok := strings.CutPrefix(env, mutant.Seen+"="); ok {
 				runs = append(runs, fmt.Sprint(seed))
-				return outcome{Hash: "clean"}, os.WriteFile(file, []byte{0, 0, byte(seed % 2), 0}, 0o600)
+				return outcome{Hash: "clean"}, os.WriteFile(file, []byte{0, byte(seed % 2)}, 0o600)
 			}
 			runs = append(runs, fmt.Sprint(seed, "m"))
 			if seed == 3 {

@@ -110,9 +110,8 @@ func (s *Source) Sample(skip, n int) []*Place {
 	}
 	var all []drawn
 	for i := range s.Places {
-		if p := &s.Places[i]; p.Change != "" {
-			all = append(all, drawn{p, sha256.Sum256([]byte(p.ID))})
-		}
+		p := &s.Places[i]
+		all = append(all, drawn{p, sha256.Sum256([]byte(p.ID))})
 	}
 	slices.SortFunc(all, func(a, b drawn) int { return slices.Compare(a.rank[:], b.rank[:]) })
 	var some []*Place

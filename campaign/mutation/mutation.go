@@ -1,11 +1,11 @@
-// Package mutation implements mutation testing and branch coverage for the replicated code. It makes one small change
+// Package mutation implements mutation testing for the replicated code. It makes one small change
 // at a time and checks whether the simulator or the unit tests detect it. A surviving mutant is either equivalent to
 // the original, or marks a place where a real bug would go undetected.
 //
 // [Mutate] instruments the code so that one program, built once, contains all mutants: at each [Place] it asks package
 // mutant whether that place is the active one. A [Judge] tests the mutants. The same program also records which
-// branches a hunt takes; see [Source.Branches]. [MutateChanges] and [Source.NewChangeJudge] test a change by the mutants
-// of its own lines, also in the server.
+// places a hunt reaches. [MutateChanges] and [Source.NewChangeJudge] test a change by the mutants of its own lines, also
+// in the server.
 package mutation
 
 // Packages lists the packages that are mutated, relative to the root of the module.

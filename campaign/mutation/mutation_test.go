@@ -74,9 +74,7 @@ example.go:10: comparison shifted by one: n < 3
 example.go:10: number changed: 3
 example.go:10: condition negated: l == high
 example.go:11: statement dropped: n++
-example.go:14: : case low: return "low", err
 example.go:15: error swallowed: err
-example.go:16: : case 4: return "four", errors.New("four")
 example.go:17: error swallowed: errors.New("four")
 example.go:19: number changed: 0
 example.go:20: condition negated: i >= n
@@ -143,7 +141,7 @@ func main() { s, err := Judge(2, 4, nil); println(s, err != nil) }
 	if out, err := exec.Command("go", "build", "-o", built, name).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, program)
 	}
-	for number, want := range map[string]string{"": "four true\n", "9": "four false\n"} {
+	for number, want := range map[string]string{"": "four true\n", "7": "four false\n"} {
 		cmd := exec.Command(built)
 		cmd.Env = append(os.Environ(), mutant.Active+"="+number)
 		if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
@@ -153,7 +151,7 @@ func main() { s, err := Judge(2, 4, nil); println(s, err != nil) }
 }
 
 // All of the code can be instrumented, and a hunt without an active mutant passes and records its coverage.
-func TestBranches(t *testing.T) {
+func TestInstrumentedHunt(t *testing.T) {
 	testsize.FullOnly(t)
 	ctx := context.Background()
 	s, err := Mutate(ctx, "../..", t.TempDir())
@@ -168,14 +166,18 @@ func TestBranches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shares := Taken(s.Branches(seen))
-	if all := shares[len(shares)-1]; all.Of < all.All/2 || all.Of == all.All {
-		t.Errorf("%d of %d branches taken by 5 seeds", all.Of, all.All)
+	reached := 0
+	for i := range s.Places {
+		if seen.reached(&s.Places[i]) {
+			reached++
+		}
+	}
+	if reached < len(s.Places)/3 || reached == len(s.Places) {
+		t.Errorf("%d of %d places reached by 5 seeds", reached, len(s.Places))
 	}
 }
 
-// Every location in testdata/branches.md and testdata/mutants.md still exists. A renamed file or function must be
-// renamed there too.
+// Every location in testdata/mutants.md still exists. A renamed file or function must be renamed there too.
 func TestReasonsMatchTheCode(t *testing.T) {
 	testsize.Slow(t)
 	s, err := Mutate(t.Context(), "../..", t.TempDir())
@@ -186,27 +188,17 @@ func TestReasonsMatchTheCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var mutants []Branch
-	for _, p := range append(s.Sample(0, len(s.Places)), server.Sample(0, len(server.Places))...) {
-		mutants = append(mutants, Branch{Place: p})
+	mutants := slices.Concat(s.Places, server.Places)
+
+	text, err := os.ReadFile("../../testdata/mutants.md")
+	must(t, err)
+	reasons, err := ReadReasons(strings.NewReader(string(text)))
+	if err != nil || len(reasons) == 0 {
+		t.Fatalf("%d reasons: %v", len(reasons), err)
 	}
-	for name, all := range map[string][]Branch{
-		"testdata/branches.md": s.Branches(make(Seen, 2*(mutant.NumberMax+1))),
-		"testdata/mutants.md":  mutants,
-	} {
-		text, err := os.ReadFile(filepath.Join("../..", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		reasons, err := ReadReasons(strings.NewReader(string(text)))
-		if err != nil || len(reasons) == 0 {
-			t.Fatalf("%s: %d reasons: %v", name, len(reasons), err)
-		}
-		for _, r := range reasons {
-			applies := func(b Branch) bool { return r.Covers(&b) && (name != "testdata/mutants.md" || r.Excuses(b.Place)) }
-			if !slices.ContainsFunc(all, applies) {
-				t.Errorf("%s: `%s %s: %s` matches nothing in the code", name, r.Place, r.Function, r.Text)
-			}
+	for _, r := range reasons {
+		if !slices.ContainsFunc(mutants, func(p Place) bool { return r.Excuses(&p) }) {
+			t.Errorf("`%s %s: %s` matches nothing in the code", r.Place, r.Function, r.Text)
 		}
 	}
 }

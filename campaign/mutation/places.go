@@ -13,11 +13,11 @@ import (
 	"strings"
 )
 
-// Place is a mutation site, or a case of a switch.
+// Place is a mutation site.
 type Place struct {
 	// ID identifies the place for as long as the text of its function does not change.
 	ID string `json:"place"`
-	// Change is the mutation at this place. It is empty for a switch case, which is only tracked for coverage.
+	// Change is the mutation at this place.
 	Change   Change `json:"change,omitempty"`
 	File     string `json:"file"` // relative to the root of the module
 	Function string `json:"function"`
@@ -150,10 +150,6 @@ func (f *finder) around(n, parent ast.Node) (begin, end string, deeper bool) {
 	switch n := n.(type) {
 	case *ast.GenDecl:
 		return "", "", n.Tok != token.CONST
-	case *ast.CaseClause:
-		if !f.decides(n) {
-			f.insert(n.Colon+1, fmt.Sprintf(" mutant.On(%d);", f.place(n, "")))
-		}
 	case ast.Stmt:
 		if f.droppable(n, parent) {
 			return fmt.Sprintf("if !mutant.On(%d) { ", f.place(n, StatementDropped)), " }", true

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,7 +91,7 @@ returns its exit code.`,
 	}
 	root.PersistentPreRunE = refuseDashes
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(check(), build(), hunt(), table(), shrink(), ablate(), replay(), branches(), mutants(), serverBugs())
+	root.AddCommand(check(), build(), hunt(), replay(), mutants(), serverBugs())
 	return root
 }
 
@@ -105,7 +104,7 @@ func refuseDashes(cmd *cobra.Command, args []string) error {
 		args = args[:passedOn]
 	}
 	err := cli.RefuseDash("an argument", args...)
-	for _, name := range []string{"bank", "out", "results", "shrunk"} {
+	for _, name := range []string{"bank", "out", "results"} {
 		if f := cmd.Flags().Lookup(name); f != nil {
 			err = errors.Join(err, cli.RefuseDash("--"+name, f.Value.String()))
 		}
@@ -152,19 +151,6 @@ func withBugsOf(dir string, names []string, use func(bugs []*bugbank.Bug, tmp st
 	}
 	defer os.RemoveAll(tmp)
 	return use(bugs, tmp)
-}
-
-// withHuntableBugs is like withBugs, but leaves out the controls and validates the --cpu flag.
-func withHuntableBugs(names []string, cpu time.Duration, use func(bugs []*bugbank.Bug, tmp string) error) error {
-	if cpu <= 0 {
-		return fmt.Errorf("--cpu %v: must be more than zero", cpu)
-	}
-	return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
-		if bugs = slices.DeleteFunc(bugs, (*bugbank.Bug).Control); len(bugs) == 0 {
-			return fmt.Errorf("%v are controls, in which there is nothing to find", names)
-		}
-		return use(bugs, tmp)
-	})
 }
 
 func check() *cobra.Command {
@@ -288,10 +274,9 @@ that their CPU times are comparable.`,
 	f.IntVar(&o.Parallel, "parallel", 0, "number of `bugs` hunted concurrently (default: one per core)")
 	f.IntVar(&o.Jobs, "jobs", 0, "number of `workers` per hunt (default: one, or one per core if bugs are hunted one at a time)")
 	f.BoolVar(&o.Focus, "focus", false, "give every scenario the features that the bug needs")
-	f.BoolVar(&o.Both, "both", false, "hunt twice from each first seed, with and without --focus")
 	f.StringVar(&o.Dir, "out", "simrun-out", "`directory` for the output of failing seeds")
 	f.DurationVar(&o.Limit, "limit", 30*time.Minute, "maximum wall-clock time per hunt; 0 means no limit")
-	f.BoolVar(&asJSON, "json", false, "write the result of each hunt as one JSON object per line, for bugbank table")
+	f.BoolVar(&asJSON, "json", false, "write the result of each hunt as one JSON object per line")
 	return cmd
 }
 
@@ -314,53 +299,6 @@ func (s *seeds) Set(text string) error {
 		*s = append(*s, n)
 	}
 	return nil
-}
-
-func table() *cobra.Command {
-	known, small := false, ""
-	cmd := &cobra.Command{
-		Use:   "table FINDS...",
-		Short: "Generate the Markdown table from the output of hunt --json",
-		Example: `  bugbank hunt --both --json > finds.jsonl
-  bugbank shrink --json > small.jsonl
-  bugbank table finds.jsonl --shrunk small.jsonl > bugs.md
-  bugbank table finds.jsonl --known > campaign/known.txt`,
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(_ *cobra.Command, names []string) error {
-			b, err := openBank()
-			if err != nil {
-				return err
-			}
-			var lines bytes.Buffer
-			for _, n := range names {
-				text, err := os.ReadFile(n)
-				if err != nil {
-					return err
-				}
-				lines.Write(text)
-			}
-			t, err := bugbank.ReadTable(b, &lines)
-			if err != nil {
-				return err
-			}
-			if small != "" {
-				text, err := os.ReadFile(small)
-				if err == nil {
-					err = t.ReadSmall(bytes.NewReader(text))
-				}
-				if err != nil {
-					return fmt.Errorf("--shrunk wants the output of bugbank shrink --json: %w", err)
-				}
-			}
-			if known {
-				return internal(t.WriteKnown(os.Stdout))
-			}
-			return internal(t.WriteMarkdown(os.Stdout))
-		},
-	}
-	cmd.Flags().StringVar(&small, "shrunk", "", "`file` with the output of shrink --json, for the last column")
-	cmd.Flags().BoolVar(&known, "known", false, "write each bug's detection rate without a focus, which hunt summaries use")
-	return cmd
 }
 
 func replay() *cobra.Command {

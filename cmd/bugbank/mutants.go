@@ -45,68 +45,8 @@ func mutate(cmd *cobra.Command, since string, dirs ...string) (s *mutation.Sourc
 	return s, done, nil
 }
 
-func branches() *cobra.Command {
-	seeds, base, all := uint64(2000), uint64(1), false
-	cmd := &cobra.Command{
-		Use:   "branches",
-		Short: "Measure the branch coverage of a hunt",
-		Long: `branches runs a hunt and prints its branch coverage of the replicated code, by
-package. It lists the branches that were never taken, except for those that
-testdata/branches.md explains. A branch is one outcome of a condition, or one case
-of a switch.`,
-		Example: "  bugbank branches\n  bugbank branches --seeds 200",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, done, err := mutate(cmd, "")
-			if err != nil {
-				return err
-			}
-			defer done()
-			program, err := s.Build(cmd.Context(), "./cmd/simrun")
-			if err != nil {
-				return internal(err)
-			}
-			seen, err := s.Hunt(cmd.Context(), program, base, seeds)
-			if err != nil {
-				return internal(err)
-			}
-			reasons, err := readReasons(reasonsName)
-			if err != nil {
-				return internal(err)
-			}
-			branches := s.Branches(seen)
-			explained := 0
-			for i := range branches {
-				b := &branches[i]
-				if b.Taken {
-					continue
-				}
-				if slices.ContainsFunc(reasons, func(r mutation.Reason) bool { return r.Covers(b) }) {
-					explained++
-					if !all {
-						continue
-					}
-				}
-				fmt.Printf("%s:%d %s: %s: %s\n", b.File, b.Line, b.Function, b.Never(), b.Text)
-			}
-			for _, s := range mutation.Taken(branches) {
-				fmt.Printf("%-18s %5d of %5d branches, %5.1f %%\n", s.Room, s.Of, s.All, 100*float64(s.Of)/float64(s.All))
-			}
-			fmt.Printf("%d of the others are explained in %s\n", explained, reasonsName)
-			return nil
-		},
-	}
-	cmd.Flags().Uint64Var(&seeds, "seeds", seeds, "number of `seeds`")
-	cmd.Flags().Uint64Var(&base, "base", base, "first `seed`")
-	cmd.Flags().BoolVar(&all, "all", false, "also list the branches that are explained")
-	return cmd
-}
-
-// These files explain why a hunt never takes some branches, and why some mutants are equivalent to the original.
-const (
-	reasonsName = "testdata/branches.md"
-	equalsName  = "testdata/mutants.md"
-)
+// equalsName is the file that explains why some mutants are equivalent to the original.
+const equalsName = "testdata/mutants.md"
 
 func readReasons(name string) ([]mutation.Reason, error) {
 	in, err := os.Open(name)
@@ -229,7 +169,7 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer done()
-	total := len(s.Sample(0, len(s.Places)))
+	total := len(s.Places)
 	drawn := s.Sample(int(o.skip), int(o.sample))
 	if total == 0 {
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "no line with a mutant has changed since %s; declarations and deleted lines "+

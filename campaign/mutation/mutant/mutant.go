@@ -11,8 +11,7 @@ import (
 )
 
 // These environment variables select the active mutant, if any, and the file that receives the coverage. The file has
-// two bytes per site. The first is 1 if the site was reached or, for a condition, if it was false. The second is 1 if
-// the condition was true.
+// one byte per site, which is 1 if the site was reached.
 const (
 	Active = "SEAWORTHY_MUTANT"
 	Seen   = "SEAWORTHY_MUTANT_SEEN"
@@ -36,19 +35,12 @@ func number() int {
 
 // On reports whether n is the active mutant.
 func On(n int) bool {
-	seen[2*n] = 1
+	seen[n] = 1
 	return n == active
 }
 
 // Condition returns c, and !c in the mutant.
-func Condition(n int, c bool) bool {
-	if c {
-		seen[2*n+1] = 1
-	} else {
-		seen[2*n] = 1
-	}
-	return c != (n == active)
-}
+func Condition(n int, c bool) bool { return c != On(n) }
 
 // Less returns a < b, and a <= b in the mutant.
 func Less[T cmp.Ordered](n int, a, b T) bool { return a < b || (a == b && On(n)) }

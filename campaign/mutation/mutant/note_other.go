@@ -3,9 +3,9 @@
 package mutant
 
 // note allocates the coverage table.
-func note(name string) *[2 * (NumberMax + 1)]byte {
+func note(name string) *[NumberMax + 1]byte {
 	if name != "" {
 		panic(Seen + ": this needs a Unix system")
 	}
-	return new([2 * (NumberMax + 1)]byte)
+	return new([NumberMax + 1]byte)
 }
