@@ -16,8 +16,8 @@ type EntryChange struct {
 // KeyRange is the range of keys from Start, inclusive, to End, exclusive. An empty End means no upper bound.
 type KeyRange struct{ Start, End []byte }
 
-// Has reports whether key is in the range.
-func (r *KeyRange) Has(key []byte) bool {
+// has reports whether key is in the range.
+func (r *KeyRange) has(key []byte) bool {
 	return bytes.Compare(key, r.Start) >= 0 && (len(r.End) == 0 || bytes.Compare(key, r.End) < 0)
 }
 
@@ -62,10 +62,10 @@ const gapsMax = 16
 // NewChanges returns an empty Changes with a capacity of bytes.
 func NewChanges(bytes int) *Changes { return &Changes{most: bytes} }
 
-// ChangeBytes is the overhead in bytes that each change counts for, in addition to its key and value.
-const ChangeBytes = 192
+// changeOverheadBytes is the overhead in bytes that each change counts for, in addition to its key and value.
+const changeOverheadBytes = 192
 
-func (c *Change) bytes() int { return len(c.Key) + len(c.Value) + ChangeBytes }
+func (c *Change) bytes() int { return len(c.Key) + len(c.Value) + changeOverheadBytes }
 
 // Last returns the index of the latest entry that changed a key.
 func (c *Changes) Last() uint64 { return c.last }
@@ -132,7 +132,7 @@ const listedBytesFactor = 4
 // SkipRange implements RangeObserver. It skips a range whose keys cannot fit into the buffer, or would take
 // too long to list.
 func (c *Changes) SkipRange(r KeyRange, keys int, size uint64) bool {
-	if keys <= c.most/ChangeBytes && size <= listedBytesFactor*uint64(c.most) {
+	if keys <= c.most/changeOverheadBytes && size <= listedBytesFactor*uint64(c.most) {
 		return false
 	}
 	c.openGap = &KeyRange{bytes.Clone(r.Start), bytes.Clone(r.End)}
@@ -225,7 +225,7 @@ func (c *Changes) Next(r *ChangeReader, look int) (found EntryChange, more bool,
 	for range min(c.list.end-r.place, uint64(look)) {
 		one := c.list.at(r.place).decode()
 		r.place++
-		if one.Index >= r.From && r.Within.Has(one.Key) {
+		if one.Index >= r.From && r.Within.has(one.Key) {
 			r.From = one.Index
 			return one, true, nil
 		}

@@ -73,7 +73,7 @@ func TestChanges(t *testing.T) {
 
 // The oldest entries are dropped whole when the capacity is exceeded, and their readers get an error.
 func TestChangesAreBounded(t *testing.T) {
-	const room = 10 * (ChangeBytes + 3)
+	const room = 10 * (changeOverheadBytes + 3)
 	c := told(room)
 	slow := &ChangeReader{From: 11}
 	c.apply(11, "a", "b", "c")

@@ -6,8 +6,8 @@ import "slices"
 // more recent. Every replica applies the loser's entry, so the log itself can tell the winners to wait; see
 // Command.Claim. Only queries consult the queue, so replicas need not agree on it.
 
-// ClaimTicks is how long a sender stays in the queue after its latest conflict, in ticks of log time.
-const ClaimTicks = 50
+// claimTicks is how long a sender stays in the queue after its latest conflict, in ticks of log time.
+const claimTicks = 50
 
 const (
 	claimsMax    = 1024
@@ -28,7 +28,7 @@ type claim struct {
 func (m *Machine) updateClaims(c *Command) {
 	lost := m.reply.Status == StatusConflict
 	m.claims = slices.DeleteFunc(m.claims, func(one claim) bool {
-		return m.time-one.time >= ClaimTicks || (one.sender == c.Claim && !lost)
+		return m.time-one.time >= claimTicks || (one.sender == c.Claim && !lost)
 	})
 	if !lost {
 		return
@@ -59,7 +59,7 @@ func (m *Machine) mustWait(c *Command) bool {
 	}
 	for _, one := range m.claims {
 		switch {
-		case m.time-one.time >= ClaimTicks:
+		case m.time-one.time >= claimTicks:
 		case one.sender == c.Claim:
 			return false
 		case slices.ContainsFunc(one.keys, func(key uint64) bool { return reads[key] }):
@@ -75,7 +75,7 @@ func (m *Machine) mustWait(c *Command) bool {
 func (m *Machine) Starved() func(key []byte) bool {
 	var keys []uint64
 	for _, one := range m.claims {
-		if one.losses >= starvedLosses && m.time-one.time < ClaimTicks {
+		if one.losses >= starvedLosses && m.time-one.time < claimTicks {
 			keys = append(keys, one.keys...)
 		}
 	}

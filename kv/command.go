@@ -190,7 +190,7 @@ type Command struct {
 	// Claim lets optimistic transactions take turns. It is a random number that identifies the sender; zero means none.
 	// A transaction with a Claim that fails with StatusConflict puts the sender in a queue for the key. A query with a
 	// Claim gets StatusClaimed if it reads a key for which another sender is ahead. Any other outcome of a transaction
-	// removes the sender from the queue, as does OpPassTime with its Claim, or ClaimTicks without another conflict.
+	// removes the sender from the queue, as does OpPassTime with its Claim, or 50 ticks without another conflict.
 	//
 	// Claims are advice: they change no command's outcome, and are not part of snapshots or of the digest.
 	Claim uint64

@@ -446,7 +446,7 @@ func TestSnapshotsStandStillWhileManyKeysChange(t *testing.T) {
 			h.snapshot = h.clone.Snapshot().(*Snapshot)
 		}
 		if !bytes.Equal(h.stream, stream(t, h.snapshot)) {
-			t.Errorf("the snapshot or clone at index %d has moved", h.snapshot.Index())
+			t.Errorf("the snapshot or clone at index %d has moved", h.snapshot.index)
 		}
 	}
 }

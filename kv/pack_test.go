@@ -89,7 +89,7 @@ func TestIndexWithManyBranches(t *testing.T) {
 	before, all := s.clone(), maps.Clone(model)
 	for _, r := range []KeyRange{{[]byte("key:2"), []byte("key:8")}, {nil, []byte("7")}, {[]byte("key:9"), nil}} {
 		s.drop(r.Start, r.End)
-		maps.DeleteFunc(model, func(key, _ string) bool { return r.Has([]byte(key)) })
+		maps.DeleteFunc(model, func(key, _ string) bool { return r.has([]byte(key)) })
 		if !maps.Equal(contentOf(t, &s), model) {
 			t.Fatalf("wrong keys after dropping %q", r)
 		}

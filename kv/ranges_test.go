@@ -105,7 +105,7 @@ func TestWorkIsBounded(t *testing.T) {
 	const keys = 12000
 	e := droppingEngine{newCountingEngine()}
 	s := (&store{Machine: NewOn(DefaultLimits(), e), t: t}).latest()
-	s.Observe(NewChanges(1000 * ChangeBytes))
+	s.Observe(NewChanges(1000 * changeOverheadBytes))
 	cheap := func(what string, most int, c Command) *Reply {
 		t.Helper()
 		e.touched = 0
@@ -257,7 +257,7 @@ func TestDroppedRangeAndWatches(t *testing.T) {
 	s := newStore(t, DefaultLimits()).latest()
 	s.fill("many", 2000, 0, 0)
 	s.fill("some", 600, 0, 0)
-	changes := NewChanges(1000 * ChangeBytes)
+	changes := NewChanges(1000 * changeOverheadBytes)
 	s.Observe(changes)
 	from := s.at + 1
 	reader := func(prefix string, from uint64) *ChangeReader {

@@ -105,7 +105,7 @@ func (m *Machine) absentSince(key []byte, revision uint64) bool {
 		return false
 	}
 	for i := range m.removals.ranges {
-		if r := &m.removals.ranges[i]; r.version > revision && r.Has(key) {
+		if r := &m.removals.ranges[i]; r.version > revision && r.has(key) {
 			return false
 		}
 	}

@@ -131,9 +131,6 @@ func (m *Machine) snapshotFormat() uint32 {
 	return snapshotFormat
 }
 
-// Index returns the index of the last entry that the snapshot includes.
-func (s *Snapshot) Index() uint64 { return s.index }
-
 // Digest returns the digest of the state.
 func (s *Snapshot) Digest() uint64 { return s.digest }
 

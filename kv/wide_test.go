@@ -136,7 +136,7 @@ func TestClaims(t *testing.T) {
 		commit(sender+10, 0)
 	}
 	equal(t, "claims", len(s.claims), claimsMax)
-	s.tick += ClaimTicks
+	s.tick += claimTicks
 	s.do(Command{Op: OpPassTime})
 	equal(t, "after they have expired", waiting("k"), "")
 }

@@ -30,9 +30,9 @@ type Counts [faults]uint64
 
 // faultOf maps a fate to the fault that it is counted as.
 var faultOf = [...]Fault{
-	Lost:       FaultLoss,
-	Duplicated: FaultDuplicate,
-	Reordered:  FaultReorder,
-	Straggling: FaultStraggle,
-	Corrupted:  FaultCorrupt,
+	fateLost:       FaultLoss,
+	fateDuplicated: FaultDuplicate,
+	fateReordered:  FaultReorder,
+	fateStraggling: FaultStraggle,
+	fateCorrupted:  FaultCorrupt,
 }

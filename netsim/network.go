@@ -140,10 +140,10 @@ func (n *Network) Send(now uint64, p Packet, out *[2]Delivery) int {
 		at = sent
 	}
 	at += l.Base
-	var v Verdict
+	var v verdict
 	if l.rule != noRule {
 		v = n.judge(l, p)
-		if v.Fate == Lost {
+		if v.fate == fateLost {
 			n.holds, n.lost = false, FaultLoss
 			return 0
 		}
@@ -151,14 +151,14 @@ func (n *Network) Send(now uint64, p Packet, out *[2]Delivery) int {
 	if l.Jitter != 0 {
 		at += l.Jitter * uint64(n.src.Choose(l.jitter, choice.AlternativesMax)) / choice.AlternativesMax
 	}
-	if l.Ordered && v.Late == 0 {
+	if l.Ordered && v.late == 0 {
 		at = max(at, l.latest)
 		l.latest = at
 	}
-	out[0] = Delivery{At: at + v.Late, Damage: v.Damage}
+	out[0] = Delivery{At: at + v.late, Damage: v.damage}
 	count := 1
-	if v.Fate == Duplicated {
-		out[1] = Delivery{At: at + v.CopyLate, Copy: true}
+	if v.fate == fateDuplicated {
+		out[1] = Delivery{At: at + v.copyLate, Copy: true}
 		count = 2
 	}
 	if l.closed != 0 {

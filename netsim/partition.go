@@ -61,8 +61,8 @@ func OneWay(n int, side uint64) Matrix {
 	return m
 }
 
-// Bridge is TwoSides, except that the end over is connected with both sides.
-func Bridge(n int, side uint64, over End) Matrix {
+// bridge is TwoSides, except that the end over is connected with both sides.
+func bridge(n int, side uint64, over End) Matrix {
 	m := TwoSides(n, side)
 	for i := range m {
 		m[i] |= 1 << over
@@ -71,9 +71,9 @@ func Bridge(n int, side uint64, over End) Matrix {
 	return m
 }
 
-// Ring connects each end with the previous and the next one in order, and the last with the
+// ring connects each end with the previous and the next one in order, and the last with the
 // first. Ends that are not in order are isolated.
-func Ring(n int, order []End) Matrix {
+func ring(n int, order []End) Matrix {
 	m := Chain(n, order)
 	if len(order) > 0 {
 		m.connect(order[len(order)-1], order[0])
@@ -81,7 +81,7 @@ func Ring(n int, order []End) Matrix {
 	return m
 }
 
-// Chain is Ring without the link from the last to the first.
+// Chain is ring without the link from the last to the first.
 func Chain(n int, order []End) Matrix {
 	m := None(n)
 	for i := 1; i < len(order); i++ {
@@ -182,9 +182,9 @@ func (s Shape) Draw(src *Source, st choice.Stream, n int) Matrix {
 		return OneWay(n, drawSide(src, st, drawOrder(src, st, n)))
 	case ShapeBridge:
 		order := drawOrder(src, st, n)
-		return Bridge(n, drawSide(src, st, order[1:]), order[0])
+		return bridge(n, drawSide(src, st, order[1:]), order[0])
 	case ShapeRing:
-		return Ring(n, drawOrder(src, st, n))
+		return ring(n, drawOrder(src, st, n))
 	case ShapeChain:
 		return Chain(n, drawOrder(src, st, n))
 	case ShapeStar:

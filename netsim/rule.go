@@ -24,16 +24,16 @@ import (
 // either end of a fault. The fate is one decision, drawn first for every packet that a rule covers. The delay or the
 // corruption is drawn only if the fate needs it.
 
-// Fate is what happens to a packet.
-type Fate uint8
+// packetFate is what happens to a packet.
+type packetFate uint8
 
 const (
-	OnTime Fate = iota
-	Lost
-	Duplicated
-	Reordered
-	Straggling
-	Corrupted
+	fateOnTime packetFate = iota
+	fateLost
+	fateDuplicated
+	fateReordered
+	fateStraggling
+	fateCorrupted
 )
 
 // Weights are the relative frequencies of the fates.
@@ -51,12 +51,12 @@ type Rule struct {
 	Straggle uint64  // the longest delay of a straggler or a copy, in nanoseconds
 }
 
-// Verdict is what a rule decides for one packet.
-type Verdict struct {
-	Fate     Fate
-	Late     uint64 // extra delay of a reordered or straggling packet
-	CopyLate uint64 // extra delay of a duplicated packet's copy
-	Damage   Damage
+// verdict is what a rule decides for one packet.
+type verdict struct {
+	fate     packetFate
+	late     uint64 // extra delay of a reordered or straggling packet
+	copyLate uint64 // extra delay of a duplicated packet's copy
+	damage   Damage
 }
 
 // A Damage is the corruption of one byte in flight. The zero value changes nothing.
@@ -100,39 +100,39 @@ func (r *Rule) inForce() ruleInForce {
 
 // judge applies the first rule that covers the packet. l.rule is the first rule that covers its
 // link.
-func (n *Network) judge(l *link, p Packet) Verdict {
+func (n *Network) judge(l *link, p Packet) verdict {
 	for i := int(l.rule); i < len(n.rules); i++ {
 		r := &n.rules[i]
 		if r.Kinds>>(p.Kind&63)&1 == 0 || (i > int(l.rule) && !r.Links.Open(p.From, p.To)) {
 			continue
 		}
-		fate := Fate(n.src.Pick(l.fate, r.odds))
-		if fate == OnTime {
-			return Verdict{}
+		fate := packetFate(n.src.Pick(l.fate, r.odds))
+		if fate == fateOnTime {
+			return verdict{}
 		}
 		n.counts[faultOf[fate]]++
 		return r.details(n.src, l.detail, fate, p.Size)
 	}
-	return Verdict{}
+	return verdict{}
 }
 
 // details draws the delay or the damage that goes with the fate.
-func (r *Rule) details(src *Source, st choice.Stream, fate Fate, size uint32) Verdict {
-	v := Verdict{Fate: fate}
+func (r *Rule) details(src *Source, st choice.Stream, fate packetFate, size uint32) verdict {
+	v := verdict{fate: fate}
 	switch fate {
-	case Duplicated:
-		v.CopyLate = src.ChooseLog(st, microsecond, max(r.Straggle, microsecond))
-	case Reordered:
-		v.Late = r.Reorder * uint64(1+src.Choose(st, reorderSteps)) / reorderSteps
-	case Straggling:
+	case fateDuplicated:
+		v.copyLate = src.ChooseLog(st, microsecond, max(r.Straggle, microsecond))
+	case fateReordered:
+		v.late = r.Reorder * uint64(1+src.Choose(st, reorderSteps)) / reorderSteps
+	case fateStraggling:
 		least := max(r.Straggle/64, 1)
-		v.Late = src.ChooseLog(st, least, max(r.Straggle, least))
-	case Corrupted:
+		v.late = src.ChooseLog(st, least, max(r.Straggle, least))
+	case fateCorrupted:
 		if size == 0 {
-			return Verdict{Fate: Lost} // there is no byte to damage
+			return verdict{fate: fateLost} // there is no byte to damage
 		}
-		v.Damage.Offset = uint32(src.ChooseRange(st, 0, uint64(size)-1))
-		v.Damage.Mask = uint8(1 + src.Choose(st, 255))
+		v.damage.Offset = uint32(src.ChooseRange(st, 0, uint64(size)-1))
+		v.damage.Mask = uint8(1 + src.Choose(st, 255))
 	}
 	return v
 }
