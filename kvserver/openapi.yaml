@@ -783,7 +783,7 @@ components:
         replicas: {type: array, items: {$ref: "#/components/schemas/Status"}}
         problems:
           type: array
-          description: What needs attention, the most urgent first, as on the status page. v0.9.0 and earlier omit it.
+          description: What needs attention, the most urgent first, as on the status page.
           items: {$ref: "#/components/schemas/Problem"}
     Problem:
       type: object
