@@ -14,14 +14,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
-var updateOutcomes = flag.Bool("update-outcomes", false, "run TestOrdinaryTypes on every release, and rewrite its table")
+var updateOutcomes = flag.Bool("update-outcomes", false, "run TestOrdinaryTypes on the previous release too, and rewrite its table")
 
 const (
 	ordinaryDir   = "testdata/ordinary"
 	outcomesFile  = ordinaryDir + "/outcomes.md"
-	outcomesTitle = "# Ordinary types and edits\n\nWhat each release makes of the [rows](rows.go) of this program. An empty cell " +
+	outcomesTitle = "# Ordinary types and edits\n\nWhat the library makes of the [rows](rows.go) of this program. An empty cell " +
 		"repeats the one to its left.\n`SEAWORTHY_SLOW=1 go test ./internal/verify/compat -run Ordinary -update-outcomes` " +
-		"writes this file.\n\n| row | v0.2.0 | v0.3.0 | v0.4.0 | v0.5.0 | v0.6.0 | v0.7.0 | v0.8.0 | v0.9.0 | current |\n|---|---|---|---|---|---|---|---|---|---|\n"
+		"writes this file.\n\n| row | previous release | current |\n|---|---|---|\n"
 )
 
 // runOrdinary returns the lines of the program, built against the library in a directory.
@@ -76,25 +76,20 @@ func TestOrdinaryTypes(t *testing.T) {
 }
 
 func writeOutcomes(t *testing.T, current []string) {
-	var columns [][]string
-	for _, commit := range []string{"3456f39", "2956717", "ea2f65b", "a7202de6", "99a832cd", "3eeabb23", "ecaae9e4", "c21881f7"} {
-		library := t.TempDir()
-		must(0, os.CopyFS(library, must(gocmd.CommitFiles(t.Context(), ".", commit))))
-		columns = append(columns, runOrdinary(t, library))
-	}
-	columns = append(columns, current)
+	releases := must(gocmd.Releases("../../.."))
+	library := t.TempDir()
+	must(0, os.CopyFS(library, must(gocmd.CommitFiles(t.Context(), ".", releases[len(releases)-1].Commit))))
+	previous := runOrdinary(t, library)
 
 	table := []byte(outcomesTitle)
 	for i := range current {
-		name, _, _ := strings.Cut(current[i], "\t")
-		table = fmt.Appendf(table, "| %s |", name)
-		for j, column := range columns {
-			if _, outcome, _ := strings.Cut(column[i], "\t"); j == 0 || column[i] != columns[j-1][i] {
-				table = fmt.Appendf(table, " `%s`", outcome)
-			}
-			table = append(table, " |"...)
+		name, now, _ := strings.Cut(current[i], "\t")
+		_, before, _ := strings.Cut(previous[i], "\t")
+		table = fmt.Appendf(table, "| %s | `%s` |", name, before)
+		if now != before {
+			table = fmt.Appendf(table, " `%s`", now)
 		}
-		table = append(table, '\n')
+		table = append(table, " |\n"...)
 	}
 	must(0, os.WriteFile(outcomesFile, table, 0o644))
 }

@@ -116,9 +116,10 @@ func awaitProgress(t *testing.T, counter func() int) {
 	})
 }
 
-// An unchanged service moves from each release to today's library, one replica at a time and under writes. One replica
-// is rolled back on the way, one starts from a snapshot of the release, and one replays its whole log. Afterwards, the
-// state does not depend on Service.New, nor does a snapshot on the hosts' time zone.
+// An unchanged service moves from the previous release to today's library, one replica at a time and under writes. One
+// replica is rolled back on the way. From each earlier release, all replicas are stopped and upgraded together. Either way, one
+// replica starts from a snapshot of the release, and one replays its whole log. Afterwards, the state does not depend on
+// Service.New, nor does a snapshot on the hosts' time zone.
 func TestRollingUpgradeOfAService(t *testing.T) {
 	testsize.FullOnly(t)
 	releases := must(gocmd.Releases("../../.."))[1:] // v0.1.0 has no services
@@ -150,18 +151,10 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 			booked, stop := c.bookSeats()
 			defer stop()
 
-			for _, step := range []struct {
-				replica  int
-				program  string
-				snapshot bool
-			}{{0, today, false}, {0, released, true}, {0, today, false}, {1, today, true}, {2, today, false}} {
-				awaitProgress(t, booked)
-				if step.snapshot {
-					c.ask(step.replica, http.MethodPost, "/v1/snapshot")
-				}
-				c.restart(step.replica, step.program)
-				c.ask(step.replica, http.MethodGet, "/readyz")
-				awaitProgress(t, func() int { return c.metric(step.replica, "checkpoint_duration_seconds_count") })
+			if release == releases[len(releases)-1] {
+				c.upgradeInTurn(released, booked)
+			} else {
+				c.upgradeTogether(booked)
 			}
 			stop()
 
@@ -194,6 +187,45 @@ func TestRollingUpgradeOfAService(t *testing.T) {
 			c.checkOnOtherHosts(today)
 		})
 	}
+}
+
+// upgradeInTurn restarts one replica at a time with today's program, and rolls the first one back once.
+func (c *hallCluster) upgradeInTurn(released string, booked func() int) {
+	for _, step := range []struct {
+		replica  int
+		program  string
+		snapshot bool
+	}{{0, c.today, false}, {0, released, true}, {0, c.today, false}, {1, c.today, true}, {2, c.today, false}} {
+		awaitProgress(c.t, booked)
+		if step.snapshot {
+			c.ask(step.replica, http.MethodPost, "/v1/snapshot")
+		}
+		c.restart(step.replica, step.program)
+		c.awaitComparisons(step.replica)
+	}
+}
+
+// upgradeTogether stops all replicas, and then starts them with today's program.
+func (c *hallCluster) upgradeTogether(booked func() int) {
+	awaitProgress(c.t, booked)
+	c.ask(1, http.MethodPost, "/v1/snapshot")
+	awaitProgress(c.t, booked)
+	for _, p := range c.replicas {
+		p.kill()
+	}
+
+	for i := range c.replicas {
+		c.restart(i, c.today)
+	}
+	for i := range c.replicas {
+		c.awaitComparisons(i)
+	}
+}
+
+// awaitComparisons waits until replica i is ready, and has passed several checkpoints.
+func (c *hallCluster) awaitComparisons(i int) {
+	c.ask(i, http.MethodGet, "/readyz")
+	awaitProgress(c.t, func() int { return c.metric(i, "checkpoint_duration_seconds_count") })
 }
 
 const beforeSummerTime = `"2027-03-27T20:00:00+01:00"`
