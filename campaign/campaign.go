@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -102,11 +103,11 @@ func (o *Options) String() string {
 	what := "seeds"
 	switch {
 	case d.Shard.Of > 0:
-		what = fmt.Sprintf("%s of %s", humanize.Comma(int64(d.Shard.seeds(d.Seeds))), counted(d.Seeds, "seed"))
+		what = fmt.Sprintf("%s of %s", humanize.Comma(int64(d.Shard.seeds(d.Seeds))), english.Plural(int(d.Seeds), "seed", ""))
 	case d.Seeds > 0:
-		what = counted(d.Seeds, "seed")
+		what = english.Plural(int(d.Seeds), "seed", "")
 	}
-	text := fmt.Sprintf("%s from %d on %s", what, d.Base, counted(uint64(d.Jobs), "worker"))
+	text := fmt.Sprintf("%s from %d on %s", what, d.Base, english.Plural(d.Jobs, "worker", ""))
 	if d.For > 0 {
 		text += fmt.Sprintf(" for %s", d.For)
 	}

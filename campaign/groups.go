@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 )
 
@@ -70,7 +72,7 @@ func GroupsText(groups []FailureGroup, st Style) string {
 			more = fmt.Sprintf(" and %d more", n)
 		}
 		fmt.Fprintf(&b, "%s %s: %s failed: %s%s\n  %s\n",
-			st.bad(g.Verdict), g.Property, counted(uint64(len(g.Seeds)), "seed"), strings.Join(seeds, ", "), more, g.Repeat)
+			st.bad(g.Verdict), g.Property, english.Plural(len(g.Seeds), "seed", ""), strings.Join(seeds, ", "), more, g.Repeat)
 	}
 	return b.String()
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -71,7 +72,7 @@ func (s *Summary) pairsText() string {
 	}
 	every := "seed"
 	if n := s.Seeds / once; n > 1 {
-		every = counted(n, "seed")
+		every = english.Plural(int(n), "seed", "")
 	}
 	return fmt.Sprintf("%s; expect a new pair about every %s", text, every)
 }

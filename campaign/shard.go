@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 const (
@@ -123,12 +125,12 @@ func (s Shard) check(o *Options) error {
 	case o.Seeds == 0 || o.For != 0:
 		return fmt.Errorf("shard %v: a sharded hunt needs --seeds, the total over all shards, and no --for; --shard none disables sharding", s)
 	case s.Of > shardsMax:
-		return fmt.Errorf("shard %v: there may be %s at most", s, counted(shardsMax, "shard"))
+		return fmt.Errorf("shard %v: there may be %s at most", s, english.Plural(int(shardsMax), "shard", ""))
 	case o.Seeds < s.Of:
-		return fmt.Errorf("shard %v: there are only %s", s, counted(o.Seeds, "seed"))
+		return fmt.Errorf("shard %v: there are only %s", s, english.Plural(int(o.Seeds), "seed", ""))
 	case (o.Seeds-1)/s.Of+1 > shardSeedsMax:
 		return fmt.Errorf("shard %v: a shard may have %s at most, so there must be at least %d of them",
-			s, counted(shardSeedsMax, "seed"), (o.Seeds-1)/shardSeedsMax+1)
+			s, english.Plural(int(shardSeedsMax), "seed", ""), (o.Seeds-1)/shardSeedsMax+1)
 	case o.Dir == "":
 		return fmt.Errorf("shard %v: it needs a directory for its result", s)
 	case o.Workload != nil || o.Disk != nil || o.Host != nil:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/internal/story"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
@@ -258,7 +259,7 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 		}
 	}
 	if n := o.Unasked; n > 0 {
-		fmt.Fprintf(&b, "  the run did not use %s from its scenario\n", counted(uint64(n), "decision"))
+		fmt.Fprintf(&b, "  the run did not use %s from its scenario\n", english.Plural(n, "decision", ""))
 	}
 	if o.Drift != "" {
 		fmt.Fprintf(&b, "  diverges from the recorded decisions: %s\n", o.Drift)
@@ -342,7 +343,7 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 	if s.Focus != "" {
 		focus = ", focus " + s.Focus
 	}
-	fmt.Fprintf(&b, "%s from %d, %s%s: %s\n", counted(s.Seeds, "seed"), s.Base, s.runners(), focus, how)
+	fmt.Fprintf(&b, "%s from %d, %s%s: %s\n", english.Plural(int(s.Seeds), "seed", ""), s.Base, s.runners(), focus, how)
 
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-12s %s\n", name, fmt.Sprintf(format, args...))
@@ -364,13 +365,13 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		row("drills", "%s", text)
 	}
 	if coverage && s.Branches > 0 {
-		row("branches", "%s from rare situations", counted(s.Branches, "further run"))
+		row("branches", "%s from rare situations", english.Plural(int(s.Branches), "further run", ""))
 	}
 	alike := ", with identical results"
 	if s.Twice == 0 || s.Verdicts[nondeterminism] > 0 {
 		alike = ""
 	}
-	row("run twice", "%s%s", counted(s.Twice, "seed"), alike)
+	row("run twice", "%s%s", english.Plural(int(s.Twice), "seed", ""), alike)
 	row("trace hash", "%s", hashText(s.TraceHash()))
 
 	for _, of := range [...]struct {
@@ -397,7 +398,7 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		groups := Groups(s.Failed)
 		b.WriteString(GroupsText(groups[:min(len(groups), groupsShown)], st))
 		if n := len(groups) - groupsShown; n > 0 {
-			fmt.Fprintf(&b, "and %s\n", counted(uint64(n), "more kind"))
+			fmt.Fprintf(&b, "and %s\n", english.Plural(n, "more kind", ""))
 		}
 	}
 	_, err := io.WriteString(w, b.String())
@@ -424,20 +425,17 @@ func (s *Summary) coverageRows(row func(name, format string, args ...any)) {
 func (s *Summary) runners() string {
 	switch {
 	case s.Shard.Of == 0:
-		return counted(uint64(s.Jobs), "worker")
+		return english.Plural(s.Jobs, "worker", "")
 	case s.Shard.Number == 0:
-		return counted(s.Shard.Of, "shard")
+		return english.Plural(int(s.Shard.Of), "shard", "")
 	}
-	return fmt.Sprintf("shard %v, %s", s.Shard, counted(uint64(s.Jobs), "worker"))
+	return fmt.Sprintf("shard %v, %s", s.Shard, english.Plural(s.Jobs, "worker", ""))
 }
 
 // shardsText lists sorted shard numbers, abbreviating a long list.
 func shardsText(numbers []uint64) string {
 	const shownMax = 20
-	text := "shard"
-	if len(numbers) > 1 {
-		text += "s"
-	}
+	text := english.PluralWord(len(numbers), "shard", "")
 	for i, n := range numbers[:min(len(numbers), shownMax)] {
 		if i > 0 {
 			text += ","
@@ -507,14 +505,6 @@ func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 	s.writeDetails(&b)
 	_, err := io.WriteString(w, b.String())
 	return err
-}
-
-// counted is "1 seed" or "20,000 seeds".
-func counted(n uint64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return humanize.Comma(int64(n)) + " " + what
 }
 
 // short formats n in at most seven characters.

@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // Campaign takes part in the leader election with the given name, which is a lock. Each time that this client wins, it
@@ -84,7 +85,7 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Holder, err
 			last = &Holder{ID: h.ID, Value: bytes.Clone(h.Value)}
 			return yield(h, nil)
 		}
-		for ; ; pause(ctx, backoffMin) {
+		for ; ; ctxtime.Sleep(ctx, backoffMin) {
 			r, err := c.readLock(ctx, name)
 			if err != nil {
 				yield(Holder{}, err)

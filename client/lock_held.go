@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -120,7 +121,7 @@ func (l *Lock) renew(last time.Time) {
 	deadline := time.AfterFunc(l.remaining(), l.expire)
 	defer deadline.Stop()
 	for next := l.ttl/3 - time.Since(last); ; {
-		pause(l.ctx, next)
+		ctxtime.Sleep(l.ctx, next)
 		if l.Context().Err() != nil {
 			return
 		}

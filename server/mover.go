@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
@@ -48,6 +49,6 @@ func (v *mover) move() {
 				v.logger.Debug("cannot update this replica's address yet", "error", err)
 			}
 		}
-		sleep(v.lifetime.context, moveRetry)
+		ctxtime.Sleep(v.lifetime.context, moveRetry)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
@@ -150,7 +151,7 @@ func (r *Replica) awaitRevision(ctx context.Context) error {
 
 	r.revisionDue.CompareAndSwap(nil, new(time.Now().Add(revisionWait)))
 	for expected() {
-		if !node.Pause(ctx) {
+		if !ctxtime.Sleep(ctx, node.RetryPause) {
 			return node.Busy("the new cluster is not ready for commands yet")
 		}
 	}

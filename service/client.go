@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/watch"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
@@ -264,7 +265,7 @@ func retry(ctx context.Context, request func() error) (repeated, uncertain bool,
 		if !failover.Retryable(e) || e.Code == "stopped" || e.Code == "removed" || e.Code == "diverged" {
 			return repeated, uncertain, e
 		}
-		if !node.Pause(ctx) {
+		if !ctxtime.Sleep(ctx, node.RetryPause) {
 			return repeated, uncertain, fmt.Errorf("service: no answer (%w); the last attempt: %w", ctx.Err(), e)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -129,7 +130,7 @@ func (r *bareReplica) writeOwnCopy(ctx context.Context) {
 func (r *bareReplica) connect(ctx context.Context, follower int) {
 	conn, err := net.Dial("tcp", r.Addresses[follower])
 	for ; err != nil; conn, err = net.Dial("tcp", r.Addresses[follower]) {
-		pause(ctx, 5*time.Millisecond)
+		ctxtime.Sleep(ctx, 5*time.Millisecond)
 		if ctx.Err() != nil {
 			return
 		}

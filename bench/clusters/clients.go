@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 const (
@@ -121,13 +123,13 @@ func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f 
 			seen[i] = run(ctx, l, w, uint64(i)<<32)
 		})
 	}
-	pause(ctx, w.from-w.now())
+	ctxtime.Sleep(ctx, w.from-w.now())
 	cpu, machine, begin := c.cpuTime(), machineTime(), time.Now()
 	taken := snapshotCounts()
-	pause(ctx, w.from+length-w.now())
+	ctxtime.Sleep(ctx, w.from+length-w.now())
 	fewest, most := snapshotsSince(taken)
 	for awaitsSnapshots && fewest < snapshotsMin && w.now() < w.until() {
-		pause(ctx, tick)
+		ctxtime.Sleep(ctx, tick)
 		fewest, most = snapshotsSince(taken)
 	}
 	w.close()
@@ -176,7 +178,7 @@ func (c *cluster) runBlocking(ctx context.Context, l load, w *window, n uint64) 
 		end := w.now()
 		t.add(w, begin, end, err)
 		if err != nil {
-			pause(ctx, errorPause)
+			ctxtime.Sleep(ctx, errorPause)
 			end = w.now()
 		}
 		begin = end
@@ -246,7 +248,7 @@ func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t 
 		}
 		free = append(free, answered...)
 		if t.errors > errorsBefore {
-			pause(ctx, errorPause)
+			ctxtime.Sleep(ctx, errorPause)
 		}
 	}
 }
@@ -289,13 +291,6 @@ func (m *mailbox[T]) take(spare []T) (items []T) {
 	defer m.mu.Unlock()
 	items, m.items = m.items, spare[:0]
 	return items
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // machineTime is the CPU time that all processes have used so far, including steal time. It is zero except on Linux.

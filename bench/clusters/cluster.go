@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // startTime is how long a cluster may take to elect a leader.
@@ -111,7 +112,7 @@ func startCluster(ctx context.Context, j *job, start func(place) (member, error)
 func (c *cluster) findLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
-	for ; ctx.Err() == nil; pause(ctx, 5*time.Millisecond) {
+	for ; ctx.Err() == nil; ctxtime.Sleep(ctx, 5*time.Millisecond) {
 		for _, c.leader = range c.members {
 			if c.leader.leads() && c.answers(ctx) {
 				return nil

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // This file measures goodput with a slow leader: the writes that succeed within their deadline, against those offered.
@@ -88,7 +90,7 @@ func (c *cluster) offer(ctx context.Context, rate int, calls *sync.WaitGroup) in
 	began := time.Now()
 	leader := c.leader
 	for n := uint64(0); ctx.Err() == nil && time.Since(began) < goodputSettling+goodputLength; n++ {
-		pause(ctx, time.Until(began.Add(time.Duration(n)*time.Second/time.Duration(rate))))
+		ctxtime.Sleep(ctx, time.Until(began.Add(time.Duration(n)*time.Second/time.Duration(rate))))
 		if i := slices.IndexFunc(c.members, member.leads); i >= 0 {
 			leader = c.members[i]
 		}

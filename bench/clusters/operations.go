@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // operation is a change of the cluster whose duration is measured.
@@ -83,7 +85,7 @@ func (c *cluster) join(ctx context.Context, l load) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	pause(ctx, settleTime) // the libraries compact in the background
+	ctxtime.Sleep(ctx, settleTime) // the libraries compact in the background
 	if l.Rate > 0 {
 		writes, stop := context.WithCancel(ctx)
 		var writing sync.WaitGroup
@@ -131,7 +133,7 @@ func (c *cluster) awaitMarker(ctx context.Context, m reconfigurable) (time.Durat
 	if err := c.leader.(replica).write(ctx, marker); err != nil {
 		return 0, fmt.Errorf("writing a marker: %w", err)
 	}
-	for begin := time.Now(); ctx.Err() == nil; pause(ctx, 2*time.Millisecond) {
+	for begin := time.Now(); ctx.Err() == nil; ctxtime.Sleep(ctx, 2*time.Millisecond) {
 		if bytes.Equal(m.peek(ctx, marker[:keyBytes]), marker[keyBytes:]) {
 			return time.Since(begin), nil
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
@@ -112,7 +113,7 @@ func (l *longest) millis() float64 {
 // callPatiently repeats an HTTP request after an error, such as that of a busy replica, for up to procs.SettleTime.
 func callPatiently(ctx context.Context, server *procs.Replica, method, path, body string) (string, error) {
 	const busyPause = 100 * time.Millisecond
-	for begin := time.Now(); ; sleep(ctx, busyPause) {
+	for begin := time.Now(); ; ctxtime.Sleep(ctx, busyPause) {
 		reply, err := server.Call(ctx, method, path, body)
 		if err == nil || ctx.Err() != nil || time.Since(begin) > procs.SettleTime {
 			return reply, err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
@@ -61,7 +62,7 @@ func (l *lab) deleteFrom(ctx context.Context, engine string, table *report.Table
 
 	deleted := make(chan error, 1)
 	go func() {
-		sleep(ctx, deleteDelay)
+		ctxtime.Sleep(ctx, deleteDelay)
 		reply, err := callPatiently(ctx, server, http.MethodDelete, "/v1/scan?prefix=old/", "")
 		progress("%s, deletion: %s", engine, reply)
 		deleted <- err

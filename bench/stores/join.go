@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
@@ -82,7 +83,7 @@ func (s *largeStore) launch(ctx context.Context, r *procs.Replica, flags ...stri
 func await(ctx context.Context, r *procs.Replica, done func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
-	for ; ; sleep(ctx, pollPause) {
+	for ; ; ctxtime.Sleep(ctx, pollPause) {
 		ok, err := done(ctx)
 		_, exited := resourcesOf(r.PID())
 		if err := errors.Join(err, exited, ctx.Err()); err != nil {
@@ -132,7 +133,7 @@ func (s *largeStore) joinUnderWrites(ctx context.Context) (report.Table, error) 
 		written <- runCallers(ctx, largeWriters, func(ctx context.Context, _ int) error {
 			for {
 				n := int(next.Add(1)) - 1
-				sleep(joining, time.Duration(n)*time.Second/steadyWrites-time.Since(begin))
+				ctxtime.Sleep(joining, time.Duration(n)*time.Second/steadyWrites-time.Since(begin))
 				if joining.Err() != nil {
 					return nil
 				}

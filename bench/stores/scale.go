@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // A store is filled through the leader's Redis port with distinct keys of 18 bytes, in scattered order. The values have
@@ -131,7 +132,7 @@ func (c *cluster) awaitIdle(ctx context.Context) {
 	const step = 500 * time.Millisecond
 	var before time.Duration
 	for begin, busy := time.Now(), time.Now(); ctx.Err() == nil && time.Since(busy) < idleTime && time.Since(begin) < time.Minute; {
-		sleep(ctx, step)
+		ctxtime.Sleep(ctx, step)
 		now, _ := resourcesOf(c.pids()...) // the caller's next reading reports a failure
 		if now.cpu-before > step/2 {
 			busy = time.Now()
@@ -198,7 +199,7 @@ func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, 
 	}
 	all.Wait()
 	took := time.Since(begin)
-	sleep(ctx, snapshotLinger)
+	ctxtime.Sleep(ctx, snapshotLinger)
 	stop.Store(true)
 	err = errors.Join(errors.Join(failures...), <-written)
 	progress("snapshots: %.1f s, slowest write %.0f ms", took.Seconds(), slowest.millis())

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -38,12 +39,12 @@ func withAnyBank(dir string, names []string, use func(bugs []*bugbank.Bug, tmp s
 	}
 	described, err := os.MkdirTemp("", "bugbank-")
 	if err != nil {
-		return internal(err)
+		return cli.Internal(err)
 	}
 	defer os.RemoveAll(described)
 
 	if err := describePatches(described, dir, ids); err != nil {
-		return internal(err)
+		return cli.Internal(err)
 	}
 	return withBugsOf(described, ids, use)
 }

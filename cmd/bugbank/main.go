@@ -46,7 +46,6 @@ func run(ctx context.Context, args []string, stderr io.Writer) int {
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteContextC(ctx)
 	var exit *exec.ExitError
-	var internal internalError
 	switch {
 	case err == nil:
 		return 0
@@ -54,24 +53,12 @@ func run(ctx context.Context, args []string, stderr io.Writer) int {
 		// Pass on the exit code of a child process, such as the go command.
 		fmt.Fprintf(stderr, "bugbank: %v\n", err)
 		return exit.ExitCode()
-	case errors.As(err, &internal):
+	case cli.IsInternal(err):
 		fmt.Fprintf(stderr, "bugbank: %v\n", err)
 		return exitFailed
 	}
 	fmt.Fprintf(stderr, "bugbank: %v\nrun '%s --help' for usage\n", err, cmd.CommandPath())
 	return campaign.ExitUsage
-}
-
-// internalError marks an error that the user did not cause. All other errors are usage errors.
-type internalError struct{ error }
-
-func (e internalError) Unwrap() error { return e.error }
-
-func internal(err error) error {
-	if err == nil {
-		return nil
-	}
-	return internalError{err}
 }
 
 func root() *cobra.Command {
@@ -120,7 +107,7 @@ func openBankIn(dir string) (*bugbank.Bank, error) {
 		return nil, fmt.Errorf("%w (run bugbank at the root of the module)", err)
 	}
 	b, err := bugbank.Open(".", dir)
-	return b, internal(err)
+	return b, cli.Internal(err)
 }
 
 // withBugs calls use with the named bugs, or all bugs if there are no names, and with a temporary directory for builds.
@@ -147,7 +134,7 @@ func withBugsOf(dir string, names []string, use func(bugs []*bugbank.Bug, tmp st
 	}
 	tmp, err := os.MkdirTemp("", "bugbank-")
 	if err != nil {
-		return internal(err)
+		return cli.Internal(err)
 	}
 	defer os.RemoveAll(tmp)
 	return use(bugs, tmp)
@@ -159,7 +146,7 @@ func check() *cobra.Command {
 		Short: "Check that every patch applies exactly and compiles",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			check := func(bugs []*bugbank.Bug, tmp string) error {
-				return internal(bugbank.CheckAll(cmd.Context(), bugs, tmp))
+				return cli.Internal(bugbank.CheckAll(cmd.Context(), bugs, tmp))
 			}
 			err := withBugs(names, check)
 			if dir := filepath.FromSlash(bugbank.ServerDir); err == nil && len(names) == 0 {
@@ -187,14 +174,14 @@ func build() *cobra.Command {
 				}
 				program, err := bugs[0].Build(cmd.Context(), tmp)
 				if err != nil {
-					return internal(err)
+					return cli.Internal(err)
 				}
 				text, err := os.ReadFile(program)
 				if err != nil {
-					return internal(err)
+					return cli.Internal(err)
 				}
 				if err := os.WriteFile(name, text, 0o755); err != nil {
-					return internal(err)
+					return cli.Internal(err)
 				}
 				fmt.Println(name)
 				return nil
@@ -260,7 +247,7 @@ that their CPU times are comparable.`,
 				if table != nil && !asJSON {
 					err = errors.Join(err, table.Write(os.Stdout))
 				}
-				return internal(err)
+				return cli.Internal(err)
 			})
 		},
 	}
@@ -320,11 +307,11 @@ func replay() *cobra.Command {
 			return withAnyBank(*bank, []string{repro.Overlay}, func(bugs []*bugbank.Bug, tmp string) error {
 				program, err := bugs[0].Build(cmd.Context(), tmp)
 				if err != nil {
-					return internal(err)
+					return cli.Internal(err)
 				}
 				run := exec.CommandContext(cmd.Context(), program, append([]string{"replay"}, args...)...)
 				run.Stdin, run.Stdout, run.Stderr = os.Stdin, os.Stdout, os.Stderr
-				return internal(run.Run())
+				return cli.Internal(run.Run())
 			})
 		},
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation"
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // mutate instruments the module in the current directory or, unless since is empty, what has changed in dirs since that
@@ -30,7 +31,7 @@ func mutate(cmd *cobra.Command, since string, dirs ...string) (s *mutation.Sourc
 	}
 	tmp, err := os.MkdirTemp("", "bugbank-")
 	if err != nil {
-		return nil, nil, internal(err)
+		return nil, nil, cli.Internal(err)
 	}
 	done = func() { _ = os.RemoveAll(tmp) }
 	if since == "" {
@@ -40,7 +41,7 @@ func mutate(cmd *cobra.Command, since string, dirs ...string) (s *mutation.Sourc
 	}
 	if err != nil {
 		done()
-		return nil, nil, internal(err)
+		return nil, nil, cli.Internal(err)
 	}
 	return s, done, nil
 }
@@ -174,7 +175,7 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 	if total == 0 {
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "no line with a mutant has changed since %s; declarations and deleted lines "+
 			"get none\n", o.since)
-		return internal(err)
+		return cli.Internal(err)
 	}
 	if len(drawn) == 0 {
 		return fmt.Errorf("--sample %d and --skip %d leave no mutant", o.sample, o.skip)
@@ -184,7 +185,7 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 	if o.since != "" {
 		j, err = s.NewChangeJudge(o.seeds, o.out, cmd.ErrOrStderr())
 		if err != nil {
-			return internal(err)
+			return cli.Internal(err)
 		}
 	}
 	results, err := o.readResults(j)
@@ -207,7 +208,7 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 			err = o.judge(cmd, j, left, results)
 		}
 		if err != nil {
-			return internal(err)
+			return cli.Internal(err)
 		}
 	}
 
@@ -229,7 +230,7 @@ func (o *mutantsOptions) run(cmd *cobra.Command) error {
 		fmt.Fprintf(cmd.OutOrStdout(), "%d mutants are left to other shards\n", len(drawn)-len(all))
 	}
 	if o.since != "" && slices.ContainsFunc(all, unexplained) {
-		return internal(fmt.Errorf("give each survivor a check, a test or a reason in %s, or delete its code", equalsName))
+		return cli.Internal(fmt.Errorf("give each survivor a check, a test or a reason in %s, or delete its code", equalsName))
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/patchset"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
@@ -59,7 +60,7 @@ The exit code is 1 if a bug is not found, or if a seed fails without any bug.`,
 			if o.sample > 0 {
 				ids = sampleIDs(ids, o.sample)
 			}
-			return internal(o.measure(cmd.Context(), ids, o.build, cmd.OutOrStdout()))
+			return cli.Internal(o.measure(cmd.Context(), ids, o.build, cmd.OutOrStdout()))
 		},
 	}
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -48,7 +48,7 @@ then measured from when a request was due, which avoids coordinated omission.`,
 						start := time.Now()
 						if rate > 0 {
 							start = begin.Add(time.Duration(float64(k) / float64(rate) * 1e9))
-							failover.Pause(ctx, time.Until(start))
+							ctxtime.Sleep(ctx, time.Until(start))
 							if ctx.Err() != nil {
 								return
 							}

@@ -156,10 +156,10 @@ func (p *program) checkFile(name string, o *checkOptions) error {
 		p.code = line.Exit
 	}
 	if p.json {
-		return internal(campaign.WriteLine(p.stdout, &line))
+		return cli.Internal(campaign.WriteLine(p.stdout, &line))
 	}
 	_, err = io.WriteString(p.stdout, line.text(&j, o.steps)+line.notes(&j))
-	return internal(err)
+	return cli.Internal(err)
 }
 
 // judge reads and checks a history, and shows its progress meanwhile.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // differs is the exit code of simrun diff when the runs diverge.
@@ -72,11 +73,11 @@ func (p *program) printDivergence(at *campaign.Parting, names []string) error {
 		line.Events, line.Exit = at.Same, p.code
 	}
 	if p.json {
-		return internal(campaign.WriteLine(p.stdout, line))
+		return cli.Internal(campaign.WriteLine(p.stdout, line))
 	}
 	if at == nil {
 		_, err := fmt.Fprintln(p.stdout, "the runs are the same")
-		return internal(err)
+		return cli.Internal(err)
 	}
 	text := fmt.Sprintf("the first %d events are the same, ending with:\n", at.Same)
 	show := func(lines []string) {
@@ -93,5 +94,5 @@ func (p *program) printDivergence(at *campaign.Parting, names []string) error {
 		show(at.After[i])
 	}
 	_, err := io.WriteString(p.stdout, text)
-	return internal(err)
+	return cli.Internal(err)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/explore"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -69,7 +70,7 @@ of a Kubernetes Indexed Job finds its shard in the environment.`,
 				return err
 			}
 			if o.list {
-				return internal(p.listScopes(scopes, len(names) > 0))
+				return cli.Internal(p.listScopes(scopes, len(names) > 0))
 			}
 			if err := o.check(cmd); err != nil {
 				return err
@@ -201,7 +202,7 @@ func (p *program) exploreScope(ctx context.Context, scope explore.Scope, o explo
 	}
 	r, err := explore.Run(ctx, scope, o)
 	if errors.Is(err, explore.ErrInternal) {
-		return nil, internal(err)
+		return nil, cli.Internal(err)
 	}
 	return r, err
 }
@@ -273,5 +274,5 @@ func (o *exploreOutput) summary(scopes []string) error {
 		_, err := io.WriteString(o.stdout, "\n"+s.Text())
 		o.note(err)
 	}
-	return internal(o.err)
+	return cli.Internal(o.err)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/fate"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -62,11 +63,11 @@ exit code is 1 if any of them still fails.`, fate.Tries),
 			case found != nil:
 				return p.printFate(s, out, fateline.Of(out.Result, found))
 			case fix != nil:
-				return internal(p.printFix(fix))
+				return cli.Internal(p.printFix(fix))
 			}
 			p.code = campaign.ExitInterrupted
 			_, err = fmt.Fprintln(p.stderr, "simrun: interrupted before anything was found")
-			return internal(err)
+			return cli.Internal(err)
 		},
 	}
 	cmd.Flags().StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
@@ -90,9 +91,9 @@ func (p *program) printFate(s *campaign.Single, failed *campaign.SingleOutcome, 
 		}
 	}
 	if p.json {
-		return internal(errors.Join(campaign.WriteLine(p.stdout, l), notKept))
+		return cli.Internal(errors.Join(campaign.WriteLine(p.stdout, l), notKept))
 	}
-	return internal(errors.Join(p.print(text.String()), notKept))
+	return cli.Internal(errors.Join(p.print(text.String()), notKept))
 }
 
 func (p *program) printFix(f *fate.Fix) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -185,9 +186,9 @@ func (p *program) campaign(o campaign.Options) error {
 	}
 	if broken != nil {
 		p.code = s.ExitCode()
-		return internal(errors.Join(broken, s.NotSaved))
+		return cli.Internal(errors.Join(broken, s.NotSaved))
 	}
-	return errors.Join(p.result(s), internal(s.NotSaved))
+	return errors.Join(p.result(s), cli.Internal(s.NotSaved))
 }
 
 // result prints the summary of a campaign and sets the exit code.
@@ -197,11 +198,11 @@ func (p *program) result(s *campaign.Summary) error {
 		if text := exercised.SkippedByAll(s.Reached, s.Seeds); text != "" {
 			fmt.Fprintf(p.stderr, "simrun: %s\n", text)
 		}
-		return internal(campaign.WriteLine(p.stdout, s.Line()))
+		return cli.Internal(campaign.WriteLine(p.stdout, s.Line()))
 	}
 	style := styleFor(p.stdout)
 	if !p.marks {
-		return internal(s.WriteBrief(p.stdout, style))
+		return cli.Internal(s.WriteBrief(p.stdout, style))
 	}
-	return internal(errors.Join(s.WriteMarks(p.stdout, style), s.WriteText(p.stdout, style)))
+	return cli.Internal(errors.Join(s.WriteMarks(p.stdout, style), s.WriteText(p.stdout, style)))
 }

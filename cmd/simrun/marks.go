@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 func (p *program) meanings() *cobra.Command {
@@ -28,11 +29,11 @@ each one, and ends with these estimates of what the hunt has covered:
 				return err
 			}
 			if !p.json {
-				return internal(campaign.WriteMarkLines(p.stdout, lines))
+				return cli.Internal(campaign.WriteMarkLines(p.stdout, lines))
 			}
 			for i := range lines {
 				if err := campaign.WriteLine(p.stdout, &lines[i]); err != nil {
-					return internal(err)
+					return cli.Internal(err)
 				}
 			}
 			return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
@@ -80,11 +81,11 @@ func (c *workerCommands) reportPlan(target, name string) error {
 			return err
 		}
 		if err := output.Replace(name, func(w io.Writer) error { return run.WriteReport(w, outcome.Command) }); err != nil {
-			return internal(fmt.Errorf("%s was not written: %w", name, err))
+			return cli.Internal(fmt.Errorf("%s was not written: %w", name, err))
 		}
 		if err := c.finish(run, outcome, false); err != nil || c.json {
 			return err
 		}
-		return internal(c.program.print("  explained in " + name + "\n"))
+		return cli.Internal(c.program.print("  explained in " + name + "\n"))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 )
@@ -88,13 +89,13 @@ func (p *program) explain(s *campaign.Single, name string) error {
 	}
 	p.code = out.ExitCode
 	if p.json {
-		return internal(campaign.WriteLine(p.stdout, out.Line()))
+		return cli.Internal(campaign.WriteLine(p.stdout, out.Line()))
 	}
 	if err := out.WriteText(p.stdout, styleFor(p.stdout)); err != nil {
-		return internal(err)
+		return cli.Internal(err)
 	}
 	_, err = fmt.Fprintf(p.stdout, "  explained in %s\n", name)
-	return internal(err)
+	return cli.Internal(err)
 }
 
 // writePage writes the report for a run. It includes the result of simrun fate if the run's directory has one.
@@ -109,7 +110,7 @@ func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) err
 		return err
 	}
 	if err := output.Replace(name, func(w io.Writer) error { return s.Explain(w, out) }); err != nil {
-		return internal(fmt.Errorf("%s was not written: %w", name, err))
+		return cli.Internal(fmt.Errorf("%s was not written: %w", name, err))
 	}
 	return nil
 }

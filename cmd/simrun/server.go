@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
@@ -71,7 +72,7 @@ func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, 
 	if err == nil && s.only.Flag() != "" { // shards must agree on it
 		r.Identity += " and" + s.only.Flag()
 	}
-	return r, internal(err)
+	return r, cli.Internal(err)
 }
 
 func (s *serverSubject) draw(seed uint64) engine.Plan { return s.only.Draw(seed) }
@@ -109,7 +110,7 @@ servertest.Simulate then repeat exactly. The exit code is that of go test.`,
 					return err
 				}
 				if err != nil {
-					return internal(err)
+					return cli.Internal(err)
 				}
 				p.warnIfInexact(tools.Inexact)
 				test := tools.Command(ctx, "test", append([]string{"-vet=off"}, args...)...)
@@ -118,7 +119,7 @@ servertest.Simulate then repeat exactly. The exit code is that of go test.`,
 				if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 					p.code, err = exit.ExitCode(), nil
 				}
-				return internal(err)
+				return cli.Internal(err)
 			})
 		},
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 func shardFlag(cmd *cobra.Command, shard *string) {
@@ -75,19 +76,19 @@ merge shards from different hunts, or from builds that may differ.`,
 				return err
 			}
 			if s.Executor != "" { // such a hunt has shrunk its own failures
-				return internal(p.workerResult(s))
+				return cli.Internal(p.workerResult(s))
 			}
 			if p.json {
 				for _, o := range s.Failed {
 					if err := campaign.WriteLine(p.stdout, o.Line()); err != nil {
-						return internal(err)
+						return cli.Internal(err)
 					}
 				}
 			}
 			ctx, stop := interruptible()
 			defer stop()
 			if err := p.shrinkFailures(ctx, s); err != nil {
-				return internal(err)
+				return cli.Internal(err)
 			}
 			return p.result(s)
 		},

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/grace"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -81,13 +82,13 @@ by default with 500 attempts.`,
 			small := p.shrinkRun(ctx, out, dir, runs, 0)
 			p.code = small.ExitCode
 			if p.json {
-				return internal(campaign.WriteLine(p.stdout, small.line()))
+				return cli.Internal(campaign.WriteLine(p.stdout, small.line()))
 			}
 			if len(small.Story) > 0 {
 				err = p.print("before the failure:\n  " + strings.Join(small.Story, "\n  ") + "\n\n")
 			}
 			err = errors.Join(err, small.WriteText(p.stdout, styleFor(p.stdout)))
-			return internal(errors.Join(err, p.print("  "+small.text+"\n")))
+			return cli.Internal(errors.Join(err, p.print("  "+small.text+"\n")))
 		},
 	}
 	f := cmd.Flags()

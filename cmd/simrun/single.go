@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -234,5 +235,5 @@ func (p *program) single(w watch, s *campaign.Single) error {
 	if err == nil {
 		err = writeErr
 	}
-	return internal(err)
+	return cli.Internal(err)
 }

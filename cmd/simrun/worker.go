@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
@@ -57,7 +58,7 @@ func (p *program) withTemporaryDir(use func(ctx context.Context, tmp string) err
 	defer stop()
 	tmp, err := os.MkdirTemp("", "simrun-")
 	if err != nil {
-		return internal(err)
+		return cli.Internal(err)
 	}
 	defer os.RemoveAll(tmp)
 	err = use(ctx, tmp)

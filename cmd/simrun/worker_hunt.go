@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
@@ -130,7 +131,7 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 			cancel()
 		}
 	}
-	return internal(errors.Join(broken, s.NotSaved, h.workerResult(s)))
+	return cli.Internal(errors.Join(broken, s.NotSaved, h.workerResult(s)))
 }
 
 func (h *workerHunt) report(out *campaign.Outcome) error {

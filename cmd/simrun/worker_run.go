@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
@@ -124,7 +125,7 @@ func (c *workerCommands) shrinkPlan(target, out string, runs int) error {
 			return errors.New("the plan passes with this code, so there is nothing to shrink")
 		}
 		c.code = run.Outcome().ExitCode
-		return internal(c.shrinkRun(ctx, r, run, dir, runs))
+		return cli.Internal(c.shrinkRun(ctx, r, run, dir, runs))
 	})
 }
 
@@ -178,10 +179,10 @@ func (c *workerCommands) finish(run *runner.Run, out *campaign.Outcome, timeline
 			w = c.stderr
 		}
 		if _, err := w.Write(run.Timeline); err != nil {
-			return internal(err)
+			return cli.Internal(err)
 		}
 	}
-	return internal(c.print(out))
+	return cli.Internal(c.print(out))
 }
 
 func (c *workerCommands) print(out *campaign.Outcome) error {

@@ -141,7 +141,7 @@ func TestVerdicts(t *testing.T) {
 		says       []string
 	}{
 		{"whole", "DIR", false, nothing, 0, []string{"no damage found", "term       2, vote for r3", "boot       1",
-			"up to 8", "entries 1 to 9; 5 segments, 40 KiB in total", "5@2 in snapshot-1, 22 bytes"}},
+			"up to 8", "entries 1 to 9; 5 segments, 40 KiB in total", "5@2 in snapshot-1, 22 B"}},
 		{"after a crash", "verify DIR", true, nothing, 0, []string{"no damage found", "entries 1 to 9"}},
 		{"one sector", "DIR", false, func(t *testing.T, path string) { spoil(t, path, first, 3) }, exitDamage,
 			[]string{"Nothing is missing", "entries 1 to 9", first + " at 1024: a block is damaged; recovery rebuilds it"}},
@@ -190,7 +190,7 @@ func TestVerdicts(t *testing.T) {
 			spoil(t, path, "vote-0", 0, 1)
 			spoil(t, path, "vote-1", 0, 1)
 		}, 0, []string{"entry 9@2"}},
-		{"snapshots", "snapshots DIR", false, nothing, 0, []string{"snapshot-1: up to 5@2, 22 bytes of state in 1 block, 0 compressed"}},
+		{"snapshots", "snapshots DIR", false, nothing, 0, []string{"snapshot-1: up to 5@2, 22 B of state in 1 block, 0 compressed"}},
 		{"a damaged snapshot", "snapshots DIR", false, func(t *testing.T, path string) { spoil(t, path, "snapshot-1", 0) }, exitDamage,
 			[]string{"snapshot-1: damaged: "}},
 

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -63,7 +66,7 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 	}
 	if v.Boot > 0 && v.Start != wal.StartRefuses {
 		say("  committed  up to %d at least", v.Commit)
-		say("  log        %s; %s, %s in total", entries(v), count(v.Segments, "segment"), size(v.LogBytes))
+		say("  log        %s; %s, %s in total", entries(v), english.Plural(int(v.Segments), "segment", ""), humanize.IBytes(uint64(v.LogBytes)))
 		if v.Snapshot == nil {
 			say("  snapshot   none")
 		} else {
@@ -99,38 +102,17 @@ func vote(v *wal.Verdict) string {
 func entries(v *wal.Verdict) string {
 	switch {
 	case v.Dropped > 0:
-		return fmt.Sprintf("no entries; recovery drops %s that the snapshot replaces", count(uint64(v.Dropped), "entry"))
+		return fmt.Sprintf("no entries; recovery drops %s that the snapshot replaces", english.Plural(v.Dropped, "entry", ""))
 	case v.LastIndex == 0:
 		return "no entries"
 	}
 	return fmt.Sprintf("entries %d to %d", v.FirstIndex, v.LastIndex)
 }
 
-// count formats a number with a singular or plural noun.
-func count(n uint64, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	if stem, ok := strings.CutSuffix(thing, "y"); ok {
-		thing = stem + "ie"
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
-}
-
-func size(bytes int64) string {
-	for _, unit := range []string{"bytes", "KiB", "MiB"} {
-		if bytes < 10<<10 {
-			return fmt.Sprintf("%d %s", bytes, unit)
-		}
-		bytes >>= 10
-	}
-	return fmt.Sprintf("%d GiB", bytes)
-}
-
 func snapshot(f *wal.SnapshotFile) string {
-	text := fmt.Sprintf("%s in %s, %s", f.Entry, f.File, size(int64(f.StateBytes)))
+	text := fmt.Sprintf("%s in %s, %s", f.Entry, f.File, humanize.IBytes(f.StateBytes))
 	if f.Compressed > 0 {
-		text += fmt.Sprintf(", compressed to %s", size(f.Bytes))
+		text += fmt.Sprintf(", compressed to %s", humanize.IBytes(uint64(f.Bytes)))
 	}
 	return text
 }
@@ -185,8 +167,9 @@ func (p *program) snapshots(path string) error {
 			}
 			text := f.File + ":"
 			if f.Entry != "" {
-				text += fmt.Sprintf(" up to %s, %s of state in %s, %d compressed; %s; %s", f.Entry, size(int64(f.StateBytes)),
-					count(uint64(f.Blocks), "block"), f.Compressed, size(f.Bytes), count(uint64(f.Voters), "voter"))
+				text += fmt.Sprintf(" up to %s, %s of state in %s, %d compressed; %s; %s", f.Entry, humanize.IBytes(f.StateBytes),
+					english.Plural(f.Blocks, "block", ""), f.Compressed,
+					humanize.IBytes(uint64(f.Bytes)), english.Plural(int(f.Voters), "voter", ""))
 			}
 			if f.Unreadable != "" {
 				text += " damaged: " + f.Unreadable

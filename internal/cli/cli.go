@@ -30,6 +30,26 @@ func IsUsage(err error) bool {
 	return ok
 }
 
+// internalError marks an error that the user did not cause.
+type internalError struct{ error }
+
+func (e internalError) Unwrap() error { return e.error }
+
+// Internal marks err as an error that the user did not cause. It is for commands that treat all other errors as usage errors.
+// The message does not change. Internal returns nil if err is nil.
+func Internal(err error) error {
+	if err == nil {
+		return nil
+	}
+	return internalError{err}
+}
+
+// IsInternal reports whether err is or wraps an error that Internal has marked.
+func IsInternal(err error) bool {
+	_, ok := errors.AsType[internalError](err)
+	return ok
+}
+
 // RefuseDash returns a usage error if one of the paths is "-", which users expect to mean a standard stream. It is for
 // arguments that cannot be streams. what names the flag or the argument.
 func RefuseDash(what string, paths ...string) error {

@@ -21,13 +21,13 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 func TestGroupsShareSocketsAndSurviveRestarts(t *testing.T) {
@@ -272,7 +272,7 @@ func TestOneGroupHarmsNoOther(t *testing.T) {
 		for _, name := range []string{stalled, flooding, flooding, flooding} {
 			s := w.replica(a, name)
 			floods.Go(func() {
-				for tasks.Sleep(flood, time.Millisecond) {
+				for ctxtime.Sleep(flood, time.Millisecond) {
 					_, _ = s.Submit(flood, make([]byte, 1<<20))
 				}
 			})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
@@ -55,7 +56,7 @@ func (rc *reconciler) reconcile() {
 		}
 	}
 
-	for round := 1; tasks.Sleep(rc.tasks.Context, roundInterval-time.Since(rc.epoch)%roundInterval); round++ {
+	for round := 1; ctxtime.Sleep(rc.tasks.Context, roundInterval-time.Since(rc.epoch)%roundInterval); round++ {
 		var led []*run
 		var doubtful []string
 		leaving := false

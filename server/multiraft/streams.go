@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/exchange"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/trunk"
 )
 
@@ -51,7 +51,7 @@ func (l *launcher) dial(ctx context.Context, r *run, address string) (net.Conn, 
 	r.mu.Unlock()
 	if err != nil {
 		// A thousand groups must not ask a host several times a second for replicas that it lacks.
-		tasks.Sleep(ctx, min(time.Duration(refusals)*50*time.Millisecond, hostPatience))
+		ctxtime.Sleep(ctx, min(time.Duration(refusals)*50*time.Millisecond, hostPatience))
 		return nil, err
 	}
 	return s, nil

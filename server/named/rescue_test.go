@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 func awaitRescueID(t *testing.T, n *Node[*register]) string {
@@ -17,7 +19,7 @@ func awaitRescueID(t *testing.T, n *Node[*register]) string {
 		if status.RescueID != "" {
 			return status.RescueID
 		}
-		if !sleep(ctx, retryMin) {
+		if !ctxtime.Sleep(ctx, retryMin) {
 			t.Fatalf("%s has no rescue ID: %v", n.config.Name, err)
 		}
 	}

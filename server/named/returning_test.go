@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -77,7 +78,7 @@ func returnHalfway(t *testing.T, w *network) *Node[*register] {
 	}
 	b = w.restart(b, "b", second.Server.Dir)
 	for ctx := patience(t); b.describe(kindAsk).ID == 2; {
-		if !sleep(ctx, retryMin) {
+		if !ctxtime.Sleep(ctx, retryMin) {
 			t.Fatal("b has not returned")
 		}
 	}
@@ -228,7 +229,7 @@ func TestRestartedNodeIsNotRemoved(t *testing.T) {
 		if err == nil {
 			return
 		}
-		if errors.Is(err, ErrRemoved) || !sleep(ctx, retryMin) {
+		if errors.Is(err, ErrRemoved) || !ctxtime.Sleep(ctx, retryMin) {
 			t.Fatal(err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // streamer answers each request with a stream.
@@ -81,7 +82,7 @@ func TestCommentsDoNotHideAHungReplica(t *testing.T) {
 			r, w := io.Pipe()
 			go func() {
 				defer w.Close()
-				for ; q.Context().Err() == nil; Pause(q.Context(), time.Second) {
+				for ; q.Context().Err() == nil; ctxtime.Sleep(q.Context(), time.Second) {
 					fmt.Fprint(w, ": ping\n\n")
 				}
 			}()
@@ -144,7 +145,7 @@ func streamChanges(q *http.Request, w io.Writer, brief, buffers bool) {
 	index, _ := strconv.Atoi(q.URL.Query().Get("from")) // Follow has set it
 	fmt.Fprintf(w, "id: %d\nevent: progress\ndata: []\n\n", index-1)
 	for ; q.Context().Err() == nil; index++ {
-		Pause(q.Context(), time.Second)
+		ctxtime.Sleep(q.Context(), time.Second)
 		fmt.Fprintf(w, "id: %d\ndata: [1]\n\n", index)
 		if brief {
 			return

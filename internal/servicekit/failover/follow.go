@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // IdleTimeout is how long a watch waits for data before it switches replicas. A healthy replica sends a progress
@@ -91,7 +92,7 @@ func (c *Client) follow(ctx context.Context, at int, path string, params url.Val
 		if compacted != nil {
 			return compacted
 		}
-		Pause(ctx, backoff/2+rand.N(backoff/2))
+		ctxtime.Sleep(ctx, backoff/2+rand.N(backoff/2))
 		backoff = min(2*backoff, BackoffMax)
 	}
 }

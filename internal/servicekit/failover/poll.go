@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // Poll is like Send for a read that a replica may hold before it answers. It adds the parameter wait, which it shortens
@@ -67,6 +69,6 @@ func (c *Client) Poll(ctx context.Context, header http.Header, wait time.Duratio
 		if foreign != nil && answered == 0 {
 			return Answer{}, foreign
 		}
-		Pause(ctx, backoff/2+rand.N(backoff/2))
+		ctxtime.Sleep(ctx, backoff/2+rand.N(backoff/2))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // A backup or a snapshot takes as long as the store is large, so it has no fixed timeout. Instead, whenever the replica
@@ -29,7 +31,7 @@ func (c *Client) awaitWhileAlive(ctx context.Context, cancel context.CancelCause
 				c.avoid(at)
 				cancel(errStalled)
 			}
-			Pause(ctx, probeInterval)
+			ctxtime.Sleep(ctx, probeInterval)
 		}
 	}).Stop()
 	wait()

@@ -20,6 +20,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -134,18 +135,8 @@ func (s *Node) WithLeader(ctx context.Context, read func() error) error {
 		if st, err := s.Server.Status(ctx); err == nil && st.Leader == 0 && removed(&st) {
 			return server.ErrRemoved
 		}
-		if !Pause(ctx) {
+		if !ctxtime.Sleep(ctx, RetryPause) {
 			return err
 		}
-	}
-}
-
-// Pause waits before another attempt, and reports false if ctx is done first.
-func Pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(RetryPause):
-		return true
 	}
 }

@@ -187,7 +187,8 @@ func LinesUntil(timeline []string, t time.Duration) int {
 	return len(timeline)
 }
 
-// Sleep waits for d, and reports whether ctx is still not done.
+// Sleep waits for d, and reports whether ctx is still not done. The simulation must not call ctxtime.Sleep instead: a goroutine
+// with a frame of the product on its stack counts as the product's, and may be paused.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

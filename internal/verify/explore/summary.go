@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 )
 
 // alwaysLeftOut is what no scope covers.
@@ -81,11 +82,11 @@ func (s *Summary) Text() string {
 		b.WriteString("a property is violated\n")
 	case s.Outcome == Incomplete:
 		fmt.Fprintf(&b, "incomplete: no violation so far, but %d of %s not been searched to the end\n",
-			total-len(s.Exhausted), count(total, "scope has", "scopes have"))
+			total-len(s.Exhausted), english.Plural(total, "scope has", "scopes have"))
 	case total == 0:
 		return "no scope to search\n"
 	default:
-		fmt.Fprintf(&b, "exhausted %s: no violation within the bounds above\n", count(total, "scope", "scopes"))
+		fmt.Fprintf(&b, "exhausted %s: no violation within the bounds above\n", english.Plural(total, "scope", "scopes"))
 	}
 	list("  violated", s.Violated)
 	list("  stopped", s.Incomplete)
@@ -101,13 +102,6 @@ func (s *Summary) Text() string {
 	}
 	list("  left out", append([]string{"whatever a scope's bounds do not name"}, s.LeftOut...))
 	return b.String()
-}
-
-func count(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
 }
 
 // wrap returns text after label, in lines of at most 120 columns that are indented as far as the label.
@@ -150,7 +144,7 @@ func (r *Result) Text(details bool) string {
 		strings.Join(r.Covers, " "))
 	if r.Outcome == Incomplete {
 		text += wrap("  stopped   ", fmt.Sprintf("%s, with %s states not expanded; every path of up to %s was checked",
-			stopTexts[r.Stop], humanize.Comma(int64(r.Frontier)), count(r.Depth, "step", "steps")))
+			stopTexts[r.Stop], humanize.Comma(int64(r.Frontier)), english.Plural(r.Depth, "step", "steps")))
 	}
 	if details && r.Outcome != Violated {
 		text += wrap("  left out  ", strings.Join(r.LeftOut, ", "))
@@ -167,7 +161,8 @@ func (c *Counterexample) Text() string {
 	if c.Steps == 0 {
 		b.WriteString("The script that the scope starts with fails:\n\n")
 	} else {
-		fmt.Fprintf(&b, "A shortest path from the start of the scope, with %s that change a replica:\n\n", count(c.Steps, "step", "steps"))
+		fmt.Fprintf(&b, "A shortest path from the start of the scope, with %s that change a replica:\n\n",
+			english.Plural(c.Steps, "step", "steps"))
 	}
 	for i, e := range c.Timeline {
 		lines := e.Output

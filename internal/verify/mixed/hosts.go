@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
 
@@ -100,7 +101,7 @@ func (c *hosts) runHost(ctx context.Context, m *machine, dir string, b *Build) e
 	})
 	c.world.Eventually("the host serves its groups", func(ctx context.Context) error { return c.check(ctx, m, h) })
 	go c.obey(ctx, m, h)
-	for sleep(ctx, pollInterval) {
+	for ctxtime.Sleep(ctx, pollInterval) {
 		c.watchReplicas(m, h)
 	}
 
@@ -126,7 +127,7 @@ func (c *hosts) workload(h Host, g *group) workload {
 
 // obey carries out the operator's orders.
 func (c *hosts) obey(ctx context.Context, m *machine, h Host) {
-	for sleep(ctx, pollInterval) {
+	for ctxtime.Sleep(ctx, pollInterval) {
 		o := c.order
 		if o != nil && o.at == m && c.attempt(ctx, func(ctx context.Context) error { return o.call(ctx, h) }) {
 			c.order = nil

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
 
@@ -60,7 +61,7 @@ func (m *machine) boot(dir string) error {
 
 	for m.installed.build == nil {
 		m.booted = m.installed
-		if !sleep(terminated, pollInterval) {
+		if !ctxtime.Sleep(terminated, pollInterval) {
 			return nil
 		}
 	}
@@ -80,7 +81,7 @@ func (m *machine) boot(dir string) error {
 	}()
 
 	for m.installed == own {
-		if !sleep(terminated, pollInterval) {
+		if !ctxtime.Sleep(terminated, pollInterval) {
 			<-ended
 			return nil
 		}
@@ -93,16 +94,6 @@ func (m *machine) boot(dir string) error {
 		}
 	}
 	return errRestart
-}
-
-// sleep reports whether d has passed before ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return ctx.Err() == nil
-	}
 }
 
 // await polls until a condition holds. The limits of progsim end a run in which it never does.

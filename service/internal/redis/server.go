@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 const (
@@ -92,7 +93,7 @@ func (s *Server) Serve(l net.Listener) error {
 			break
 		} else if err != nil { // too many open files, for example
 			s.node.Logger.Warn("cannot accept a Redis connection", "error", err)
-			open = node.Pause(s.context)
+			open = ctxtime.Sleep(s.context, node.RetryPause)
 		} else if open = s.unlessClosing(func() { s.start(newClient(conn)) }); !open {
 			_ = conn.Close()
 		}

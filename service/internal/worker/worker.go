@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -81,7 +81,7 @@ func (w *Worker) Run(ctx context.Context) {
 			w.Failures.Add(1)
 			w.Logger.Error("the worker has failed", "error", err, "retry_in", pause)
 		}
-		failover.Pause(ctx, pause)
+		ctxtime.Sleep(ctx, pause)
 		if err != nil {
 			pause = min(2*pause, pauseMax)
 		}
@@ -91,7 +91,7 @@ func (w *Worker) Run(ctx context.Context) {
 // acquire waits for the lease, and returns its expiry. It reports false if ctx is done first.
 func (w *Worker) acquire(ctx context.Context) (expiry time.Time, ok bool) {
 	warned := false
-	for ; ctx.Err() == nil; failover.Pause(ctx, renewInterval) {
+	for ; ctx.Err() == nil; ctxtime.Sleep(ctx, renewInterval) {
 		status, err := w.Replica.Status(ctx)
 		if err != nil || status.Role != core.RoleLeader {
 			continue
@@ -144,7 +144,7 @@ func (w *Worker) runLeased(ctx context.Context, expiry time.Time) error {
 	result := make(chan error, 1)
 	go w.call(l, result)
 
-	for failover.Pause(l, renewInterval); l.Err() == nil; failover.Pause(l, renewInterval) {
+	for ctxtime.Sleep(l, renewInterval); l.Err() == nil; ctxtime.Sleep(l, renewInterval) {
 		expiry, err := w.confirm(l)
 		if err == nil {
 			l.extend(expiry)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/servicekit/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -38,7 +38,7 @@ func (m *member) Barrier(ctx context.Context) error {
 	if term := m.leads.Load(); term != 0 && term != m.latest.Load() {
 		<-ctx.Done()
 	}
-	failover.Pause(ctx, m.latency)
+	ctxtime.Sleep(ctx, m.latency)
 	return ctx.Err()
 }
 

@@ -73,7 +73,7 @@ func (c *Cluster) member(id core.ReplicaID) node.Member {
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
-	"bytes": formatBytes,
+	"bytes": func(n int64) string { return humanize.IBytes(uint64(n)) },
 	"count": func(n uint64) string { return humanize.Comma(int64(n)) },
 	"entry": func(i core.Index) string { return humanize.Comma(int64(i)) },
 }).Parse(pageText))
@@ -141,16 +141,6 @@ func describe(e *server.Event) string {
 }
 
 func buildOf(s *node.Status) string { return cmp.Or(s.Build, "unknown") }
-
-func formatBytes(n int64) string {
-	size, unit := float64(n), "B"
-	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB", "PiB"} {
-		if size >= 1024 {
-			size, unit = size/1024, larger
-		}
-	}
-	return formatNumber(size) + " " + unit
-}
 
 // formatNumber keeps one decimal of a small number, and none of a large one.
 func formatNumber(x float64) string {

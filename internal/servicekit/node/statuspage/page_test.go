@@ -68,8 +68,8 @@ func TestProblems(t *testing.T) {
 			s.Peers[0].State, s.Peers[0].Refused = server.LinkBackoff, "bad certificate"
 		},
 			[]string{"not connected to replica 1: bad certificate"}},
-		{func(_ *Cluster, s *node.Status) { s.Disk.FreeBytes = 1 << 30 }, []string{"1 GiB of free disk space"}},
-		{func(_ *Cluster, s *node.Status) { s.StoreBytes, s.QuotaBytes = 1000<<20, 1<<30 }, []string{"quota of 1 GiB"}},
+		{func(_ *Cluster, s *node.Status) { s.Disk.FreeBytes = 1 << 30 }, []string{"1.0 GiB of free disk space"}},
+		{func(_ *Cluster, s *node.Status) { s.StoreBytes, s.QuotaBytes = 1000<<20, 1<<30 }, []string{"quota of 1.0 GiB"}},
 		{func(_ *Cluster, s *node.Status) { s.Activity = []node.Sample{{Failures: 1}} }, nil},
 		{func(c *Cluster, s *node.Status) { s.CertificateExpiry = c.Now.Add(expirySoon) }, nil},
 		{func(c *Cluster, s *node.Status) {
@@ -127,7 +127,7 @@ func TestPageShowsTheState(t *testing.T) {
 	c := healthy()
 	c.Own.Events = []server.Event{{Kind: server.EventSnapshot, Index: 48_000, Time: time.Unix(910, 0)}}
 	page := render(t, c)
-	for _, want := range []string{"Replica 1 leads", "<td>1.5 MiB<td>20 GiB", "<td>48,000<td>1 GiB<td>2,000", ">v2<td>1",
+	for _, want := range []string{"Replica 1 leads", "<td>1.5 MiB<td>20 GiB", "<td>48,000<td>1.0 GiB<td>2,000", ">v2<td>1",
 		"1m30s ago<td>A snapshot up to entry 48,000"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/catalog"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
@@ -69,7 +70,7 @@ func (ps *Peers) Call(ctx context.Context, host string, r *Request) (a Answer, e
 
 func (ps *Peers) send(ctx context.Context, host string, r *Request) (a Answer, err error) {
 	s, err := ps.Mux.Open(ctx, host, ControlStream, requestPatience)
-	for errors.Is(err, trunk.RefusedBusy) && tasks.Sleep(ctx, tasks.RetryInterval) {
+	for errors.Is(err, trunk.RefusedBusy) && ctxtime.Sleep(ctx, tasks.RetryInterval) {
 		// A busy host must not pass for a dead one.
 		s, err = ps.Mux.Open(ctx, host, ControlStream, requestPatience)
 	}

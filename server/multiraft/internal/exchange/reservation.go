@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
-	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/tasks"
 )
 
 // Reservation keeps administrative calls from getting in each other's way. It lives in a host's memory, and expires
@@ -148,7 +148,7 @@ func (ps *Peers) Hold(ctx context.Context, r Reservation, hosts []string) (repli
 	released := make(chan struct{})
 	ps.Tasks.Spawn(func() {
 		defer close(released)
-		for tasks.Sleep(held, renewInterval) {
+		for ctxtime.Sleep(held, renewInterval) {
 			send(held, r, asked)
 		}
 		r.Released = true

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -89,7 +90,7 @@ func (r *Runner) Retry(ctx context.Context, attempt func(context.Context) error)
 		if active.Err() == nil { // otherwise the error says only that
 			last = err
 		}
-		Sleep(active, pause)
+		ctxtime.Sleep(active, pause)
 		pause = min(pause+pause/8, retryIntervalMax)
 	}
 	return errors.Join(cmp.Or(ctx.Err(), server.ErrClosed), last)
@@ -107,16 +108,6 @@ func Each[T any](items []T, limit int, f func(T)) {
 		})
 	}
 	running.Wait()
-}
-
-// Sleep waits for d, and reports whether ctx is still active.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // Signal wakes one goroutine. Signals that it has not seen yet count as one.

@@ -28,6 +28,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server/internal/listener"
 )
 
@@ -186,7 +187,7 @@ func (m *Mux) keep(address string, p *peer) {
 			logged = err.Error()
 			m.config.Logger.Warn("cannot reach a host", "address", address, "error", err)
 		}
-		m.sleep(wait/2 + rand.N(wait/2))
+		ctxtime.Sleep(m.context, wait/2+rand.N(wait/2))
 	}
 }
 
@@ -208,13 +209,6 @@ func (m *Mux) note(address string, p *peer, t *trunk, err error) (wanted bool) {
 	return wanted
 }
 
-func (m *Mux) sleep(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-m.context.Done():
-	}
-}
-
 func (m *Mux) dial(address string) (*trunk, error) {
 	ctx, cancel := context.WithTimeout(m.context, helloTimeout)
 	defer cancel()
@@ -234,7 +228,7 @@ func (m *Mux) accept() {
 			return
 		} else if err != nil {
 			m.config.Logger.Error("cannot accept a connection", "error", err)
-			m.sleep(pingInterval) // too many open files, most likely
+			ctxtime.Sleep(m.context, pingInterval) // too many open files, most likely
 			continue
 		}
 		select {
