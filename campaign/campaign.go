@@ -48,7 +48,7 @@ type Options struct {
 	// FailuresMax is the number of failing seeds after which to stop; 0 means the
 	// constant FailuresMax.
 	FailuresMax int
-	// Focus names features that every scenario must have (see sim.ParseFocus). If it is empty, each seed picks its own.
+	// Focus names features that every scenario must have (see scenario.ParseFocus). If it is empty, each seed picks its own.
 	// Unless it requires a feature, or Scenario, Workload, Disk or Host is set, most seeds get the feature "rough".
 	Focus string
 	// Scenario, if not nil, is run with every seed, in place of one drawn from the seed.

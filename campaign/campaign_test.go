@@ -21,6 +21,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // toy is a stub for the simulator, whose verdicts the test chooses. It draws a few decisions, so that there is a tape.
@@ -355,7 +356,7 @@ func (f *smallDiskFile) Close() error {
 // chatty is a toy with a trace and a history, as a real run has them.
 func chatty(o *sim.Options) *sim.Result {
 	r := toy(failing(3, 4))(o)
-	r.Scenario = sim.Bench()
+	r.Scenario = scenario.Bench()
 	if o.Trace != nil {
 		for step := range uint64(2000) {
 			o.Trace(&sim.TraceEvent{Step: step, Kind: sim.TraceTick})
@@ -478,7 +479,7 @@ func TestReadReproRefuses(t *testing.T) {
 // An invalid edit to repro.json gives an error that names the field. Nothing runs and nothing panics.
 func TestReadReproChecksTheScenario(t *testing.T) {
 	src := choice.NewRecording(1)
-	r := &Repro{Version: reproVersion, Seed: 1, Scenario: sim.Bench(), Tape: src.Tape()}
+	r := &Repro{Version: reproVersion, Seed: 1, Scenario: scenario.Bench(), Tape: src.Tape()}
 	name := filepath.Join(t.TempDir(), reproName)
 	read := func(field string, value any) error {
 		text, err := json.Marshal(r)
@@ -584,7 +585,7 @@ func TestMarksText(t *testing.T) {
 	if err := s.WriteMarks(&b, Style{}); err != nil {
 		t.Fatal(err)
 	}
-	for _, names := range [][]string{check.MarkNames[:], sim.FaultNames[:]} {
+	for _, names := range [][]string{check.MarkNames[:], scenario.FaultNames[:]} {
 		for _, name := range names {
 			if !strings.Contains(b.String(), name) {
 				t.Errorf("%s is missing:\n%s", name, &b)

@@ -20,7 +20,7 @@ func TestSummaryCountsDrillsAndExemptions(t *testing.T) {
 		{Name: "stream", Outcome: sim.DrillAbandoned, Reason: "the leader changed"},
 	} {
 		o := &Outcome{Verdict: sim.Passed.String(), Tally: sim.Tally{Drill: drill}}
-		exempt.Note(&o.Exemptions, exempt.MissingCopy)
+		o.Exemptions.Note(exempt.MissingCopy)
 		o.others.add(&o.Tally) // a branch with the same result
 		s.add(o)
 	}

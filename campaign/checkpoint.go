@@ -20,6 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 const (
@@ -240,7 +241,7 @@ func (c *Checkpoint) take(s *Summary) {
 		c.Runs = append(c.Runs, o.Line())
 	}
 	c.Marks, c.MarkSeeds = byName(check.MarkNames[:], s.MarkHits[:]), byName(check.MarkNames[:], s.MarkSeeds[:])
-	c.Faults, c.FaultSeeds = byName(sim.FaultNames[:], s.FaultHits[:]), byName(sim.FaultNames[:], s.FaultSeeds[:])
+	c.Faults, c.FaultSeeds = byName(scenario.FaultNames[:], s.FaultHits[:]), byName(scenario.FaultNames[:], s.FaultSeeds[:])
 	c.MarkPairs = s.pairs[:]
 	c.Recovery = RecoveryCounts{
 		Counts: map[uint64]uint32{}, Max: s.recovery.max,
@@ -285,7 +286,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 		to    []uint64
 	}{
 		{c.Marks, check.MarkNames[:], s.MarkHits[:]}, {c.MarkSeeds, check.MarkNames[:], s.MarkSeeds[:]},
-		{c.Faults, sim.FaultNames[:], s.FaultHits[:]}, {c.FaultSeeds, sim.FaultNames[:], s.FaultSeeds[:]},
+		{c.Faults, scenario.FaultNames[:], s.FaultHits[:]}, {c.FaultSeeds, scenario.FaultNames[:], s.FaultSeeds[:]},
 	} {
 		for name, n := range counts.from {
 			i := slices.Index(counts.names, name)
@@ -295,7 +296,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 			counts.to[i] += n
 		}
 	}
-	s.pairs.merge((*pairs)(c.MarkPairs))
+	s.pairs.merge(c.MarkPairs)
 	for ticks, n := range c.Recovery.Counts {
 		s.recovery.counts[bucketOf(ticks)] += n
 		s.recovery.total += uint64(n)
@@ -369,7 +370,7 @@ func readCheckpoint(name string) (*Checkpoint, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", name, err)
 	case c.Shards == 0 || c.Seeds > cut.Shard.seeds(c.Wanted) || uint64(len(c.TraceHashes)) != 8*c.Seeds || uint64(len(c.Runs)) > c.Seeds ||
-		len(c.MarkPairs) != len(pairs{}):
+		len(c.MarkPairs) > len(pairs{}):
 		return nil, fmt.Errorf("%s: it is damaged: its counts are inconsistent", name)
 	}
 	for i := range c.Runs { // The directory may have been copied from another machine.

@@ -30,9 +30,9 @@ func (p *pairs) add(marks *check.Marks) {
 	}
 }
 
-// merge adds the counts of other runs.
-func (p *pairs) merge(q *pairs) {
-	for i := range p {
+// merge adds the counts of other runs. Those of a release with fewer marks are shorter, and have the same positions.
+func (p *pairs) merge(q []uint8) {
+	for i := range q {
 		p[i] = min(p[i]+min(q[i], 2), 2)
 	}
 }

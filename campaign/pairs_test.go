@@ -18,7 +18,7 @@ func TestPairsOfMarks(t *testing.T) {
 			second.add(&runs[i])
 		}
 	}
-	first.merge(&second)
+	first.merge(second[:8*7/2]) // as a release with only eight marks would have saved them
 	if all, once := whole.seen(); all != 4 || once != 3 || first != whole {
 		t.Errorf("%d pairs, %d of them once, and merged %v", all, once, first == whole)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 const (
@@ -271,7 +272,7 @@ func ReadRepro(name string) (*Repro, error) {
 	if r.Scenario.Decisions != nil {
 		return nil, fmt.Errorf("%s: its scenario has decisions, which would take the place of its tape", name)
 	}
-	if _, err := sim.ParseFocus(r.Focus); err != nil {
+	if _, err := scenario.ParseFocus(r.Focus); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if err := r.Scenario.Check(); err != nil {
@@ -305,11 +306,11 @@ func (r *Repro) Options() (*sim.Options, error) {
 		o.Source = choice.Replay(r.Tape)
 		return o, nil
 	}
-	focus, err := sim.ParseFocus(r.Focus)
+	focus, err := scenario.ParseFocus(r.Focus)
 	if err != nil {
 		return nil, err
 	}
-	drawn := sim.Draw(choice.Replay(r.Tape), focus)
+	drawn := scenario.Draw(choice.Replay(r.Tape), focus)
 	drawn.Strict, o.Lenient = r.Scenario.Strict, !r.Scenario.Strict
 	same, err := sameJSON(drawn, r.Scenario)
 	if err != nil {

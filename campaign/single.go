@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Single describes one run: a seed, or the replay of a recorded run. If a branch of the seed fails in a campaign, the
@@ -159,8 +160,8 @@ func begunWith(so *sim.Options, source *choice.Source) (s sim.Scenario) {
 	if so.Scenario != nil {
 		return *so.Scenario
 	}
-	focus, _ := sim.ParseFocus(so.Focus)
-	return sim.Draw(source, focus)
+	focus, _ := scenario.ParseFocus(so.Focus)
+	return scenario.Draw(source, focus)
 }
 
 // Repeated reports whether a replay made the same run as the recorded one.

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A bug that needs two rare events is hard to find by starting every run afresh. So when the run of a rough scenario
@@ -61,7 +62,7 @@ const ordinaryOneIn = 6
 func (o *Options) focusOf(seed uint64) string {
 	// The ordinary seed has another place in each block, so that no shard gets all of them.
 	ordinary := digest.Finish(digest.Word(0x726f756768, seed/ordinaryOneIn))%ordinaryOneIn == seed%ordinaryOneIn
-	if f, err := sim.ParseFocus(o.Focus); err != nil || ordinary || !o.steers() || !f.MayBeRough() {
+	if f, err := scenario.ParseFocus(o.Focus); err != nil || ordinary || !o.steers() || !f.MayBeRough() {
 		return o.Focus
 	}
 	return strings.TrimSuffix("rough,"+o.Focus, ",")

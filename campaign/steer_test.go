@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 var rewriteSituations = flag.Bool("situations", false, "rewrite common.txt")
@@ -100,7 +101,7 @@ func branching(bad uint64) func(*sim.Options) *sim.Result {
 		if o.Seed == bad && len(o.Forks) == 2 {
 			r = toy(failing(bad))(o)
 		}
-		r.Scenario.Reflexes = []sim.Reflex{{On: "leader", Do: "crash"}}
+		r.Scenario.Reflexes = []scenario.Reflex{{On: "leader", Do: "crash"}}
 		for _, f := range o.Forks {
 			r.TraceHash ^= f.Seed
 		}

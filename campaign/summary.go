@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Summary is the result of a campaign. Its size does not depend on the number of seeds.
@@ -52,7 +53,7 @@ type Summary struct {
 	pairs               pairs
 	scenario            *sim.Scenario // Options.Scenario
 	// FaultHits counts how often each kind of fault took effect, and FaultSeeds in how many seeds.
-	FaultHits, FaultSeeds [sim.FaultCount]uint64
+	FaultHits, FaultSeeds [scenario.FaultCount]uint64
 
 	recovery histogram
 	// nearest is the run that came closest to its recovery deadline.
@@ -354,7 +355,7 @@ func (s *Summary) Line() SummaryLine {
 		l.MarkSeeds[check.MarkNames[i]] = s.MarkSeeds[i]
 	}
 	for i := range s.FaultHits {
-		l.Faults[sim.FaultNames[i]] = s.FaultHits[i]
+		l.Faults[scenario.FaultNames[i]] = s.FaultHits[i]
 	}
 	return l
 }

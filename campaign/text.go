@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Style says how text output looks. The zero Style is plain.
@@ -383,7 +384,7 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		}
 	}
 
-	reached, missing := reachedText(sim.FaultNames[:], s.FaultHits[:])
+	reached, missing := reachedText(scenario.FaultNames[:], s.FaultHits[:])
 	if coverage {
 		row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
 		s.coverageRows(row)
@@ -500,7 +501,7 @@ func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 		}
 		b.WriteByte('\n')
 	}
-	counts("faults", sim.FaultNames[:], s.FaultHits[:], s.FaultSeeds[:])
+	counts("faults", scenario.FaultNames[:], s.FaultHits[:], s.FaultSeeds[:])
 	counts("coverage marks", check.MarkNames[:], s.MarkHits[:], s.MarkSeeds[:])
 	s.writeDetails(&b)
 	_, err := io.WriteString(w, b.String())

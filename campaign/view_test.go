@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // show renders events of a cluster of three, without scenario and legend.
@@ -36,7 +37,7 @@ func TestView(t *testing.T) {
 		sim.TraceEvent{Step: 3, At: 3e6, Replica: 0, Kind: sim.TraceTick, Words: [4]uint64{1}},
 		sim.TraceEvent{Step: 4, At: 12_345_678_000, Replica: 1, Kind: sim.TraceRole, Words: [4]uint64{3, 4, 2, 7}},
 		sim.TraceEvent{Step: 5, At: 12_345_679_000, Replica: 1, Kind: sim.TraceSubmit, Words: [4]uint64{9, 2, 9, 4}},
-		sim.TraceEvent{Step: 6, At: 12_345_680_000, Replica: -1, Kind: sim.TraceFault, Words: [4]uint64{uint64(sim.FaultSplit)}},
+		sim.TraceEvent{Step: 6, At: 12_345_680_000, Replica: -1, Kind: sim.TraceFault, Words: [4]uint64{uint64(scenario.FaultSplit)}},
 		sim.TraceEvent{Step: 7, At: 12_345_681_000, Replica: 1, Kind: sim.TraceTask, Words: [4]uint64{uint64(replica.TaskApply), 8}},
 		sim.TraceEvent{Step: 8, At: 12_345_682_000, Replica: 0, Kind: sim.TracePause, Words: [4]uint64{1}},
 		sim.TraceEvent{Step: 9, At: 12_345_683_000, Replica: 1, Kind: sim.TraceDown, Words: [4]uint64{1}},

@@ -148,7 +148,7 @@ func TestContradictionsWithSessionsHold(t *testing.T) {
 		}
 
 		checked++
-		part := h.Until(r.Contradiction.Last)
+		part := h.until(h.ops[r.Contradiction.Last].Return.Event)
 		for i := range part.ops {
 			registers := kv.Op(part.ops[i].Input[1]) == kv.OpRegister
 			if !registers && !slices.Contains(r.Contradiction.Ops, OpID(i)) {

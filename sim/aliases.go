@@ -2,97 +2,22 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 
-// Names of package [scenario], which documents them.
-type (
-	Scenario         = scenario.Scenario
-	LimitScenario    = scenario.LimitScenario
-	LinkScenario     = scenario.LinkScenario
-	DiskScenario     = scenario.DiskScenario
-	SlowDiskScenario = scenario.SlowDiskScenario
-	TrafficScenario  = scenario.TrafficScenario
-	OperatorScenario = scenario.OperatorScenario
-	SettingsScenario = scenario.SettingsScenario
-	NemesisScenario  = scenario.NemesisScenario
-	Step             = scenario.Step
-	Reflex           = scenario.Reflex
-	Decision         = scenario.Decision
-	Focus            = scenario.Focus
-	Feature          = scenario.Feature
-	FaultKind        = scenario.FaultKind
-	FaultSet         = scenario.FaultSet
-)
+// A Scenario describes the cluster, the traffic and the faults of a run. See [scenario.Scenario].
+type Scenario = scenario.Scenario
 
-// The kinds of fault. [scenario.FaultKind] describes them.
-const (
-	FaultLoss           = scenario.FaultLoss
-	FaultDuplicate      = scenario.FaultDuplicate
-	FaultReorder        = scenario.FaultReorder
-	FaultStraggle       = scenario.FaultStraggle
-	FaultCorrupt        = scenario.FaultCorrupt
-	FaultClientCut      = scenario.FaultClientCut
-	FaultClientDelay    = scenario.FaultClientDelay
-	FaultSplit          = scenario.FaultSplit
-	FaultIsolate        = scenario.FaultIsolate
-	FaultOneWay         = scenario.FaultOneWay
-	FaultBridge         = scenario.FaultBridge
-	FaultRing           = scenario.FaultRing
-	FaultMatrix         = scenario.FaultMatrix
-	FaultClog           = scenario.FaultClog
-	FaultSwizzle        = scenario.FaultSwizzle
-	FaultDepose         = scenario.FaultDepose
-	FaultCrash          = scenario.FaultCrash
-	FaultPowerOne       = scenario.FaultPowerOne
-	FaultPowerMinority  = scenario.FaultPowerMinority
-	FaultPowerMajority  = scenario.FaultPowerMajority
-	FaultPowerAll       = scenario.FaultPowerAll
-	FaultPause          = scenario.FaultPause
-	FaultDiskSlow       = scenario.FaultDiskSlow
-	FaultDiskStall      = scenario.FaultDiskStall
-	FaultDiskFail       = scenario.FaultDiskFail
-	FaultApplySlow      = scenario.FaultApplySlow
-	FaultApplyStall     = scenario.FaultApplyStall
-	FaultClockFast      = scenario.FaultClockFast
-	FaultClockSlow      = scenario.FaultClockSlow
-	FaultClockStop      = scenario.FaultClockStop
-	FaultClockJump      = scenario.FaultClockJump
-	FaultSaveFail       = scenario.FaultSaveFail
-	FaultRestoreFail    = scenario.FaultRestoreFail
-	FaultClockLeap      = scenario.FaultClockLeap
-	FaultDiskFull       = scenario.FaultDiskFull
-	FaultDiskSector     = scenario.FaultDiskSector
-	FaultDiskSectors    = scenario.FaultDiskSectors
-	FaultDiskTail       = scenario.FaultDiskTail
-	FaultDiskWiped      = scenario.FaultDiskWiped
-	FaultDiskRolledBack = scenario.FaultDiskRolledBack
-	FaultDiskDamaged    = scenario.FaultDiskDamaged
-	FaultCount          = scenario.FaultCount
-)
-
-// Tables of package [scenario], which documents them.
-var (
-	Actions    = scenario.Actions
-	FaultNames = scenario.FaultNames
-	Features   = scenario.Features
-)
+// A Step is one action in the fixed schedule of a [Scenario]. See [scenario.Step].
+type Step = scenario.Step
 
 // Plain returns a three-replica scenario without faults. See [scenario.Plain].
 func Plain() Scenario { return scenario.Plain() }
 
-// Bench returns the scenario of the speed benchmark. See [scenario.Bench].
-func Bench() Scenario { return scenario.Bench() }
-
-// Draw draws a random scenario. See [scenario.Draw].
-func Draw(source *Source, focus Focus) Scenario { return scenario.Draw(source, focus) }
-
 // ParseScenario parses a scenario in JSON. See [scenario.ParseScenario].
 func ParseScenario(text []byte) (*Scenario, error) { return scenario.ParseScenario(text) }
-
-// ParseFocus parses a list of features such as "partition,power". See [scenario.ParseFocus].
-func ParseFocus(text string) (Focus, error) { return scenario.ParseFocus(text) }
 
 // A Workload is your state machine together with its clients and its model. It has three methods:
 //
@@ -159,11 +84,16 @@ type Invariants = workload.Invariants
 // See [workload.Invariant].
 type Invariant = workload.Invariant
 
-// A View is the state of a cluster between two events, with an [Observed] for each replica. See [workload.View].
+// A View is the state of a cluster between two events, with each replica's role, applied index and state machine.
+// See [workload.View].
 type View = workload.View
 
-// Observed is one replica in a [View], with its role, applied index and state machine. See [workload.Observed].
-type Observed = workload.Observed
+// A Property is something that every run must satisfy. [Failure] has the Name and the Meaning of the one that was violated.
+type Property = check.Property
+
+// Marks counts how often a run has reached each coverage mark, which is a situation that testing should reach. It encodes as a
+// JSON object with the marks' names, which simrun marks explains.
+type Marks = check.Marks
 
 // A Source makes every random decision of a run. netsim.Seeded returns one for a seed.
 type Source = choice.Source

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // BenchmarkSimulation runs the scenario Bench with a new seed each time, and reports simulated seconds and deliveries
@@ -35,7 +36,7 @@ func benchmarkSimulation(b *testing.B, checksOff bool) {
 	var nanos, deliveries, events, acknowledged, leaders uint64
 	start, startCPU := time.Now(), cpuNanos()
 	for i := range b.N {
-		s := Bench()
+		s := scenario.Bench()
 		r := Run(&Options{Seed: uint64(i), Scenario: &s, ChecksOff: checksOff})
 		if r.Verdict != Passed {
 			b.Fatalf("seed %d: %v: %+v", i, r.Verdict, r.Failure)

@@ -23,10 +23,10 @@ const (
 func (w *world) countAction() {
 	w.actions++
 	if w.actions-w.actionsBefore > actionsWithinEventBase+actionsPerEvent*w.steps {
-		w.fail(Liveness, PropertyLivelock, "more than 50,000 writes and tasks within one event, plus 4 for each earlier event")
+		w.fail(Liveness, propertyLivelock, "more than 50,000 writes and tasks within one event, plus 4 for each earlier event")
 	}
 	if w.actionRate.count(w.now) > actionsPerEvent*eventsPerSecondMax {
-		w.fail(Liveness, PropertyLivelock, "more than 4,000,000 writes and tasks within a simulated second")
+		w.fail(Liveness, propertyLivelock, "more than 4,000,000 writes and tasks within a simulated second")
 	}
 	if w.actions%(actionsPerEvent*budgetIntervalSteps) == 0 {
 		w.checkBudget()
@@ -38,9 +38,9 @@ func (w *world) checkBudget() {
 	spent := max(w.steps, w.actions/actionsPerEvent)
 	switch {
 	case len(w.queue.far) > pendingEventsMax:
-		w.fail(Liveness, PropertyLivelock, "more than 500,000 events are pending")
+		w.fail(Liveness, propertyLivelock, "more than 500,000 events are pending")
 	case spent > drawnStepsMax+w.now/idleStepNanos && w.options.Scenario == nil:
-		w.fail(Liveness, PropertyLivelock, "more than 5,000,000 events, plus 5,000 for each simulated second")
+		w.fail(Liveness, propertyLivelock, "more than 5,000,000 events, plus 5,000 for each simulated second")
 	case w.options.Stop != nil && w.options.Stop():
 		w.result.Abandoned = true
 	}

@@ -15,7 +15,7 @@ func TestRunFailsAtItsBudget(t *testing.T) {
 		w.build()
 		exceed(w)
 		w.run()
-		if w.failure == nil || w.failure.Property != PropertyLivelock.Name {
+		if w.failure == nil || w.failure.Property != propertyLivelock.Name {
 			t.Errorf("too many %s: the failure is %+v", name, w.failure)
 		}
 	}
@@ -42,7 +42,7 @@ func TestEndlessWorkWithinOneEventIsALivelock(t *testing.T) {
 	h.monitor = forgetful{h.monitor, h}
 	h.writes.reported--
 	h.drain()
-	if w.failure == nil || w.failure.Property != PropertyLivelock.Name {
+	if w.failure == nil || w.failure.Property != propertyLivelock.Name {
 		t.Errorf("the failure is %+v", w.failure)
 	}
 	if w.actions > 2*actionsWithinEventBase {

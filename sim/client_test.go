@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
+)
 
 // Slices from an arena do not overlap.
 func TestArenaDoesNotShare(t *testing.T) {
@@ -31,9 +35,9 @@ func TestCommandsOvertakeOneThatTimedOut(t *testing.T) {
 		s.Links.ClientDelay = 3000
 		s.Links.ClientDelayNanos = 1e9
 		s.Links.ClientCut = 1 // so that the network itself hardly ever cuts one
-		s.Faults = s.Faults.With(FaultClientDelay)
+		s.Faults = s.Faults.With(scenario.FaultClientDelay)
 		if cuts {
-			s.Faults = s.Faults.With(FaultClientCut)
+			s.Faults = s.Faults.With(scenario.FaultClientCut)
 		}
 
 		latest, overtaken := uint64(0), 0

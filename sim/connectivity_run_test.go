@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // In a partial connectivity run, some links between replicas are cut permanently, in one direction or both, and nothing
@@ -129,9 +130,9 @@ func (c *connectivity) scenario(src *choice.Source) Scenario {
 		TickNanos:      10e6,
 		ElectionTicks:  connectivityElectionTicks,
 		HeartbeatTicks: uint32(d.Between("heartbeat", 1, connectivityElectionTicks/3)),
-		Limits:         LimitScenario(core.DefaultLimits()),
+		Limits:         scenario.LimitScenario(core.DefaultLimits()),
 		DriftPPM:       uint32(d.Mostly("drift", 1, 2, 0, 10, 20_000)),
-		Traffic: TrafficScenario{
+		Traffic: scenario.TrafficScenario{
 			Clients: 1, RatePerSecond: 1, TimeoutNanos: never / 16, Keys: 1, SessionsMax: 1,
 			Operations: []uint32{1},
 		},
@@ -259,12 +260,12 @@ func (p *prober) lead(c *connectivity, order []int) bool {
 // partition cuts the links that m does not have.
 func (p *prober) partition(m netsim.Matrix) {
 	cut := p.w.partition(m)
-	p.w.fault(FaultMatrix)
+	p.w.fault(scenario.FaultMatrix)
 	rows := uint64(0)
 	for i, row := range m {
 		rows |= row << (8 * i)
 	}
-	p.w.emitLasting(lastingFault{kind: FaultMatrix, replica: -1, what: show.Links(m), until: never, inEffect: cut},
+	p.w.emitLasting(lastingFault{kind: scenario.FaultMatrix, replica: -1, what: show.Links(m), until: never, inEffect: cut},
 		[2]uint64{rows})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // One seed is one run, and the tape of a run repeats it.
@@ -27,11 +28,11 @@ func TestSameSeedSameRunAndSoDoesItsTape(t *testing.T) {
 		if recorded.TraceHash != first.TraceHash || recorded.Steps != first.Steps {
 			t.Errorf("seed %d: recording changed the run: hash %x and %x", seed, first.TraceHash, recorded.TraceHash)
 		}
-		letters, err := sim.ParseFocus(focus)
+		letters, err := scenario.ParseFocus(focus)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if drawn := sim.Draw(choice.New(seed), letters); !reflect.DeepEqual(drawn, recorded.Scenario) {
+		if drawn := scenario.Draw(choice.New(seed), letters); !reflect.DeepEqual(drawn, recorded.Scenario) {
 			t.Errorf("seed %d: the run changed its scenario, so that a replay would begin with another one:\n%v\n%v", seed, &drawn, &recorded.Scenario)
 		}
 		replayed := sim.Run(&sim.Options{Seed: seed, Focus: focus, Source: choice.Replay(recorded.Tape)})
@@ -50,12 +51,12 @@ func TestDamagedTapesMakeCalmerRuns(t *testing.T) {
 			focus = "MGPCUX"
 		}
 		whole := sim.Run(&sim.Options{Seed: seed, Focus: focus, Source: choice.NewRecording(seed)})
-		scenario := whole.Scenario
+		drawn := whole.Scenario
 		run := func(edit func(*choice.Tape)) *sim.Result {
 			t.Helper()
 			tape := whole.Tape.Clone()
 			edit(tape)
-			r := sim.Run(&sim.Options{Seed: seed, Scenario: &scenario, Source: choice.Replay(tape)})
+			r := sim.Run(&sim.Options{Seed: seed, Scenario: &drawn, Source: choice.Replay(tape)})
 			if r.Verdict != sim.Passed {
 				t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, r.Failure)
 			}
@@ -66,8 +67,8 @@ func TestDamagedTapesMakeCalmerRuns(t *testing.T) {
 		calm := run(func(tape *choice.Tape) { tape.Delete(0, tape.Len()) })
 		for kind, n := range calm.Faults {
 			// A client closes a connection of its own accord when it gives up.
-			if n != 0 && sim.FaultNames[kind] != "client-cut" {
-				t.Errorf("seed %d: with no decision on the tape, fault %s hit %d times", seed, sim.FaultNames[kind], n)
+			if n != 0 && scenario.FaultNames[kind] != "client-cut" {
+				t.Errorf("seed %d: with no decision on the tape, fault %s hit %d times", seed, scenario.FaultNames[kind], n)
 			}
 		}
 		if calm.Operations == 0 || calm.Acknowledged == 0 {

@@ -1,6 +1,9 @@
 package sim
 
-import "github.com/seaworthy-raft/seaworthy/internal/choice"
+import (
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
+)
 
 // This file defines how long a replica's devices take. What a power loss may leave of a disk is defined by
 // replica.Memory.
@@ -19,7 +22,7 @@ import "github.com/seaworthy-raft/seaworthy/internal/choice"
 
 // A device is a disk or a state machine. It does one piece of work at a time.
 type device struct {
-	DiskScenario
+	scenario.DiskScenario
 	stream choice.Stream
 	// serial numbers the pieces of work. The completion event of an earlier one is ignored.
 	serial uint32

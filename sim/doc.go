@@ -9,7 +9,7 @@
 //	}
 //
 // To test your own state machine under go test, start with package simtest. Use [Run] directly to build tools, or to
-// examine one run. Package campaign and the command simrun run many seeds, and shrink and explain failures.
+// examine one run. The command simrun runs many seeds, and shrinks and explains failures.
 //
 // # What a run does
 //
@@ -23,8 +23,8 @@
 //     succeed at the first attempt.
 //  6. It checks that the clients' history is linearizable.
 //
-// Raft's safety properties are checked after every event, by package [check]. The first violation ends the run, and
-// [Result] names the property. The Property variables of this package list the further ones that a run checks.
+// Raft's safety properties, and those of the code around a replica, are checked after every event. The first violation ends
+// the run, and [Failure] names and explains the property.
 //
 // # What you can replace
 //

@@ -13,7 +13,7 @@ import (
 // correct, but stays slower or larger. The recovery after the faults cannot reveal that, because some faults are permanent:
 // replicas stay down, links stay cut or keep little bandwidth, a disk stays slow, or a snapshot stays unreadable.
 //
-// The calm is the last phase of a run, in which the permanent faults end too. It checks PropertyCalm: once no fault is left,
+// The calm is the last phase of a run, in which the permanent faults end too. It checks propertyCalm: once no fault is left,
 // whatever adapts to faults returns to normal, and requests succeed at the first attempt. These are its steps:
 //
 //	endPermanentFaults       Everything becomes fast, and replicas that were down start.
@@ -171,7 +171,7 @@ func (d *driller) require(timeouts uint64, after string, whatIsWrong func() stri
 	return false
 }
 
-// failCalm reports a violation of PropertyCalm by the replica at that position, or by none if at is -1.
+// failCalm reports a violation of propertyCalm by the replica at that position, or by none if at is -1.
 func (d *driller) failCalm(at int, format string, args ...any) {
-	d.failAt(Liveness, at, PropertyCalm, "without any fault, "+fmt.Sprintf(format, args...))
+	d.failAt(Liveness, at, propertyCalm, "without any fault, "+fmt.Sprintf(format, args...))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// In the calm, the last phase of a run, no fault is left and every disk is fast. This file checks one part of PropertyCalm: after
+// In the calm, the last phase of a run, no fault is left and every disk is fast. This file checks one part of propertyCalm: after
 // a bounded number of writes, the cluster is normal. A write is one entry that the leader is asked to append. Normal means that
 // no running member shows an effect of the faults; drill_calm_effects.go lists those.
 //

@@ -4,7 +4,7 @@ import "github.com/seaworthy-raft/seaworthy/core"
 
 // A leader limits the appends that it has in flight to a follower by a window, in messages and in bytes. When appends are lost,
 // it withholds a part of that window from use, and acknowledgements give it back. A leader that never gave it back would still
-// be correct, but slower after every loss. This file checks that the window reopens, as a part of PropertyCalm, in the last
+// be correct, but slower after every loss. This file checks that the window reopens, as a part of propertyCalm, in the last
 // phase of a run, which has no faults.
 //
 // The outcome that matters is that the whole window reopens, but for a large one that takes more writes than a run has. So the

@@ -12,8 +12,8 @@ import (
 // reset, or a flag that is never cleared. In a process that runs for months, those add up. This file looks for them at the end
 // of the calm, the last phase of a run, when no fault is left and the replicas have converged:
 //
-//	checkDiskUse    PropertyLeftovers    An idle write-ahead log holds no more disk space than it needs.
-//	checkRest       PropertyCalm         Each member comes to rest in the state that a restart would give it.
+//	checkDiskUse    propertyLeftovers    An idle write-ahead log holds no more disk space than it needs.
+//	checkRest       propertyCalm         Each member comes to rest in the state that a restart would give it.
 //	                Snapshot Pace        It has then compacted its log (check.Checker.AtRest).
 //
 // The second check needs no list of what a fault may change. trial.Leftovers starts a second replica on a copy of the member's
@@ -39,7 +39,7 @@ func (d *driller) checkDiskUse() {
 		if h.writes.reported != h.writes.submitted {
 			continue // a write is in flight, and may need the space
 		}
-		h.failIf(PropertyLeftovers, h.disk.trim())
+		h.failIf(propertyLeftovers, h.disk.trim())
 	}
 }
 

@@ -27,7 +27,7 @@ func TestCalmFindsSurplusSegmentFiles(t *testing.T) {
 	}
 
 	d.checkDiskUse()
-	if f := d.failure; f == nil || f.Property != PropertyLeftovers.Name || !strings.Contains(f.Detail, "segments") {
+	if f := d.failure; f == nil || f.Property != propertyLeftovers.Name || !strings.Contains(f.Detail, "segments") {
 		t.Errorf("the failure is %+v", f)
 	}
 }
@@ -48,7 +48,7 @@ func TestGrowingLogExcusesOnlyWithATimer(t *testing.T) {
 	}
 
 	w := awaitRestWhileClientsWrite(true)
-	if excused := exempt.Applied(&w.result.Exemptions, exempt.GrowingLog); excused != 1 || w.failure != nil {
+	if excused := w.result.Exemptions.Applied(exempt.GrowingLog); excused != 1 || w.failure != nil {
 		t.Errorf("with a timer, the exemption has applied %d times, and the failure is %+v", excused, w.failure)
 	}
 

@@ -6,17 +6,18 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // afterFaults returns a world that has recovered, with a slow disk and a replica that is down.
 func afterFaults(t *testing.T, procedure string, trace func(*TraceEvent)) *world {
 	t.Helper()
-	s := Bench()
+	s := scenario.Bench()
 	s.Replicas = 5
 	s.FaultNanos = 2e9
 	s.Strict = true
 	s.LeaveDown = 1
-	s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
+	s.SlowDisk = scenario.SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
 	w := newTestWorld(t, &Options{Seed: 1, Scenario: &s, Trace: trace})
 	w.startHosts()
 	w.runUntil(s.FaultNanos)
@@ -70,7 +71,7 @@ func TestCalmNoticesAnEffectThatStays(t *testing.T) {
 	}
 
 	w.endInCalm()
-	if f := w.failure; f == nil || f.Property != PropertyCalm.Name || !strings.Contains(f.Detail, "blocked true") {
+	if f := w.failure; f == nil || f.Property != propertyCalm.Name || !strings.Contains(f.Detail, "blocked true") {
 		t.Errorf("the run ends with %+v", f)
 	}
 }
@@ -79,7 +80,7 @@ func TestSnapshotInCalmNeedsACause(t *testing.T) {
 	w, _ := quietWorld(t, 1, nil)
 	leader := w.leader()
 	w.hosts[leader].checks().snapshotTransfers.checkSnapshotNeeded(&w.hosts[(leader+1)%len(w.hosts)])
-	if f := w.failure; f == nil || f.Property != PropertyCalm.Name {
+	if f := w.failure; f == nil || f.Property != propertyCalm.Name {
 		t.Errorf("a snapshot for a follower that does not lag gives %+v", f)
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // A leader that brings a replica up to date with a needless snapshot, with tiny appends, or by going back one entry at a time,
-// is still correct. This drill checks PropertyWaste for a catch-up: a replica is sent little more than it lacks. It isolates a
+// is still correct. This drill checks propertyWaste for a catch-up: a replica is sent little more than it lacks. It isolates a
 // voter, has the others commit some writes, reconnects it, and counts the messages on its link to the leader.
 //
 // The leader first probes for the last entry that both logs share, and then sends the m entries after it. A page is an append
@@ -144,7 +144,7 @@ func (d *driller) reconnectAndCount(returning *host) drillEnd {
 	}
 	excess := budget.excess(d.traffic.link(l, returning.index), d.traffic.link(returning.index, l))
 	if excess != "" {
-		return d.failDrill(l, PropertyWaste, fmt.Sprintf(
+		return d.failDrill(l, propertyWaste, fmt.Sprintf(
 			"replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s",
 			returning.id, budget.lackedEntries, mismatch.lastShared, mismatch.conflictingTerms, excess))
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// This file checks PropertyExpiry. A state machine may have a timer: a deadline in log time, at which it has something to do.
+// This file checks propertyExpiry. A state machine may have a timer: a deadline in log time, at which it has something to do.
 // Each entry carries the leader's clock, in ticks, and the timer fires when an entry is applied whose time has reached the
 // deadline. In a busy cluster, the clients' commands do that. In an idle one, the leader must append an entry by itself when its
 // own state machine's timer is due. If it did not, the timer would never fire, and no history would show it.
@@ -92,7 +92,7 @@ func (d *driller) checkOverdueTimers(leader int) {
 		// Due returns the timer's deadline, and the command that fires it. That is nil if there is no timer.
 		deadline, command := h.machine.Due()
 		if command != nil && deadline+lateTimeouts*electionTicks < leaderClock {
-			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf(
+			d.failAt(Liveness, i, propertyExpiry, fmt.Sprintf(
 				"without faults, it still has a timer or a key with the deadline %d, and the leader's clock shows %d",
 				deadline, leaderClock))
 		}

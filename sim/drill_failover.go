@@ -37,7 +37,7 @@ func (d *driller) attemptCrash(a attempt) drillEnd {
 	if replaced {
 		return drillCompleted
 	}
-	return d.retryOrFail(a, PropertyElectionProgress, electTimeouts, "its process ended, and another replica was to lead")
+	return d.retryOrFail(a, propertyElectionProgress, electTimeouts, "its process ended, and another replica was to lead")
 }
 
 // attemptIsolation is the drill "isolate". It cuts all links of the leader, and waits until that has a successor and has
@@ -58,7 +58,7 @@ func (d *driller) attemptIsolation(a attempt) drillEnd {
 	if failedOver {
 		return drillCompleted
 	}
-	property := PropertyElectionProgress
+	property := propertyElectionProgress
 	if !steppedDown() {
 		property = check.PropertyAudience // its name in reports is Majority Heard
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A leader that is about to lose its quorum must promote a learner that has not caught up, if that saves the quorum. Random
@@ -96,7 +97,7 @@ func (d *driller) commitChange(leader *host, op core.Operation) bool {
 func (d *driller) stallMachine(h *host, timeouts uint64) {
 	nanos := timeouts * electionNanos(d.scenario)
 	h.applier.stalledUntil = d.now + nanos
-	d.emitLasting(lastingFault{kind: FaultApplyStall, replica: h.index, what: show.Replica(uint64(h.id)),
+	d.emitLasting(lastingFault{kind: scenario.FaultApplyStall, replica: h.index, what: show.Replica(uint64(h.id)),
 		until: d.now + nanos, inEffect: func() bool { return h.applier.stalled(d.world) }}, [2]uint64{1 << h.index, nanos})
 }
 
@@ -116,7 +117,7 @@ func (d *driller) crashHalfOfTheVoters(leader, learner *host) drillEnd {
 		return s.Role == core.RoleLeader && s.Term == term && spec.Votes(&now, learner.id) && s.Commit >= now.Index
 	})
 	if !promoted {
-		return d.failDrill(leader.index, PropertyPromises, fmt.Sprintf(
+		return d.failDrill(leader.index, propertyPromises, fmt.Sprintf(
 			"half of %s crashed, and it had not kept its quorum by promoting replica %d within %d election timeouts",
 			votersText(&c), learner.id, lastResortTimeouts))
 	}

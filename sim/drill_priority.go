@@ -11,7 +11,7 @@ import (
 )
 
 // Leadership must move to a voter of higher priority once that voter has all committed entries. No client requests that, and
-// the cluster works without it, so only this drill checks it, as a part of PropertyPromises.
+// the cluster works without it, so only this drill checks it, as a part of propertyPromises.
 //
 // The promise also holds under load, when no follower ever has the leader's whole log. A leader that waited for the whole log
 // would pass in an idle cluster. So the drill gives one voter, the target, priority 1 where all others have 0. A leader looks
@@ -81,7 +81,7 @@ func (d *driller) attemptPriority(a attempt) drillEnd {
 	if d.promotedSince(&before) {
 		return drillAbandoned("a planned promotion has changed the voters")
 	}
-	return d.retryOrFail(a, PropertyPromises, allowedTimeouts, fmt.Sprintf("replica %d has a higher priority", target))
+	return d.retryOrFail(a, propertyPromises, allowedTimeouts, fmt.Sprintf("replica %d has a higher priority", target))
 }
 
 // A priorityLoad appends the entries of one attempt, and watches for the takeover. Each entry is a configuration change that

@@ -13,7 +13,7 @@ import (
 
 // A leader that ignores a request for a snapshot or a transfer violates no safety property, and clients do not notice. So the
 // drills of this file make one request to the leader of a stable cluster, in which all running members follow it, and check
-// PropertyPromises: the request takes effect within drillTimeouts, which is 2 election timeouts.
+// propertyPromises: the request takes effect within drillTimeouts, which is 2 election timeouts.
 //
 // A correct cluster may miss that deadline once, because something else intervenes. So the run fails only if every attempt
 // misses it. For example, with 3 attempts and an election timeout of 10 ticks:
@@ -83,7 +83,7 @@ func (d *driller) attemptSnapshot(a attempt) drillEnd {
 	if inTime {
 		return drillCompleted
 	}
-	return d.retryOrFail(a, PropertyPromises, drillTimeouts, fmt.Sprintf("it was asked for a snapshot up to entry %d", wanted))
+	return d.retryOrFail(a, propertyPromises, drillTimeouts, fmt.Sprintf("it was asked for a snapshot up to entry %d", wanted))
 }
 
 // attemptTransfer asks the leader to transfer leadership to another voter, which must then lead.
@@ -115,7 +115,7 @@ func (d *driller) attemptTransfer(a attempt) drillEnd {
 	if d.await(drillTimeouts, targetLeads) {
 		return drillCompleted
 	}
-	return d.retryOrFail(a, PropertyPromises, drillTimeouts,
+	return d.retryOrFail(a, propertyPromises, drillTimeouts,
 		fmt.Sprintf("it was asked to transfer leadership to replica %d", target))
 }
 

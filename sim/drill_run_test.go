@@ -10,7 +10,7 @@ import (
 
 // drilling returns a short scenario without faults that has the drill.
 func drilling(kind plan.Drill) Scenario {
-	s := Bench()
+	s := scenario.Bench()
 	s.Faults, s.FaultNanos = 0, 1e9
 	s.Drill = plan.DrillNames[kind]
 	if kind == plan.DrillStream {
@@ -44,7 +44,7 @@ func TestDrills(t *testing.T) {
 			t.Errorf("a healthy cluster gives %+v", got)
 		}
 
-		s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: electionNanos(&s)}
+		s.SlowDisk = scenario.SlowDiskScenario{Replica: 2, SyncNanos: electionNanos(&s)}
 		if got := drillOf(t, &s); got != (DrillResult{s.Drill, DrillSkipped, "a disk stays slow"}) {
 			t.Errorf("a slow disk gives %+v", got)
 		}

@@ -86,7 +86,7 @@ func (d *driller) stable() bool {
 	return l >= 0 && d.followedByMembers(l) && d.settled() // settled tests for transfers and changes
 }
 
-// allowLeaderChange suspends the check of PropertyLeaderKept, which fails a run whose leader steps down without a cause
+// allowLeaderChange suspends the check of propertyLeaderKept, which fails a run whose leader steps down without a cause
 // after the healing. The check resumes once a recovery has seen all members follow one leader for a while.
 func (d *driller) allowLeaderChange() {
 	d.steady = steadyLeader{} // the check forgets which leader it is watching

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Clients stop once a healed cluster has answered them, so the recovery check never sees a replica catch up with a
@@ -56,7 +57,7 @@ func (d *driller) drillStream(leader int) drillEnd {
 	}
 
 	// In half of the drills, the replica restarts in the middle of the transfer, which then begins again.
-	restart := d.scenario.Faults.Has(FaultCrash) && d.source.Chance(d.stream("drill/restart", 0, 0), 1, 2)
+	restart := d.scenario.Faults.Has(scenario.FaultCrash) && d.source.Chance(d.stream("drill/restart", 0, 0), 1, 2)
 	target, since, size := h.replica.Core().FirstStored()-1, d.now, uint64(0)
 	for undisturbed() && away.machine.applied.Index < target {
 		stream, alone := d.streamTo(h, other)
@@ -76,7 +77,7 @@ func (d *driller) drillStream(leader int) drillEnd {
 		chunks := size/uint64(d.scenario.Limits.ChunkBytes) + 1
 		trip := heartbeatNanos(d.scenario) + d.scenario.TickNanos
 		if bound := streamTimeouts*electionNanos(d.scenario) + chunks*trip; d.now-since > bound {
-			return d.failDrill(away.index, PropertyCatchUp, fmt.Sprintf(
+			return d.failDrill(away.index, propertyCatchUp, fmt.Sprintf(
 				"without faults, it has not caught up with entry %d within %s, which is enough for the %d chunks of "+
 					"a snapshot of %d bytes; the leader is at byte %d of the snapshot up to %v",
 				target, show.Seconds(bound), chunks, size, stream.Offset, stream.ID))

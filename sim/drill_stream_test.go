@@ -49,7 +49,7 @@ func TestSlowCatchUpIsFound(t *testing.T) {
 	s := streaming()
 	r := Run(&Options{Seed: 1, Scenario: &s,
 		Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return &chunkLoser{Host: next} }})
-	if r.Verdict != Liveness || r.Failure.Property != PropertyCatchUp.Name {
-		t.Errorf("%v: %+v, want a violation of %s", r.Verdict, r.Failure, PropertyCatchUp.Name)
+	if r.Verdict != Liveness || r.Failure.Property != propertyCatchUp.Name {
+		t.Errorf("%v: %+v, want a violation of %s", r.Verdict, r.Failure, propertyCatchUp.Name)
 	}
 }

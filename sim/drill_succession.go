@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A leader that resigns, is removed or has a stalled disk must hand over its leadership. If it only steps down, the
@@ -100,7 +101,7 @@ func (d *driller) awaitSuccessor(h *host, term core.Term, timeouts uint64, why s
 	if d.await(timeouts, succeeded) {
 		return drillCompleted
 	}
-	return d.failDrill(h.index, PropertyTransferProgress, fmt.Sprintf(
+	return d.failDrill(h.index, propertyTransferProgress, fmt.Sprintf(
 		"without faults, %s, and no other replica led within %d election timeouts", why, timeouts))
 }
 
@@ -152,7 +153,7 @@ func (d *driller) drillRemove(leader, removed *host) drillEnd {
 	if raft.Status().First != before.First {
 		return drillAbandoned("the leader has compacted its log, and sends a removed replica no snapshot")
 	}
-	return d.failDrill(leader.index, PropertyPromises, fmt.Sprintf(
+	return d.failDrill(leader.index, propertyPromises, fmt.Sprintf(
 		"without faults, it committed the removal of replica %d, which did not know that %d election timeouts later",
 		removed.id, drillTimeouts))
 }
@@ -162,7 +163,7 @@ func (d *driller) drillStall(leader *host) drillEnd {
 	const timeouts = stallTimeouts + 2*transferTimeouts
 	nanos := (timeouts + 1) * electionNanos(d.scenario)
 	leader.disk.stalledUntil = d.now + nanos
-	d.emitLasting(lastingFault{kind: FaultDiskStall, replica: leader.index, what: show.Replica(uint64(leader.id)),
+	d.emitLasting(lastingFault{kind: scenario.FaultDiskStall, replica: leader.index, what: show.Replica(uint64(leader.id)),
 		until: d.now + nanos, inEffect: func() bool { return leader.disk.stalled(d.world) }}, [2]uint64{1 << leader.index, nanos})
 
 	d.changeAddress(leader, "drill.stalled")

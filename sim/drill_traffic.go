@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// A leader that sends every entry five times is still correct, so no other check notices it. This drill checks PropertyWaste
+// A leader that sends every entry five times is still correct, so no other check notices it. This drill checks propertyWaste
 // in a cluster without faults, whose links keep the order of messages. It counts the messages between the leader and each
 // member in two periods: while the cluster is idle, and while clients make one write after another.
 //
@@ -140,7 +140,7 @@ func (p *trafficPeriod) check(c *core.Configuration) {
 		}
 
 		if excess := budget.excess(sent, received); excess != "" {
-			d.failAt(Liveness, p.leader.index, PropertyWaste, fmt.Sprintf(
+			d.failAt(Liveness, p.leader.index, propertyWaste, fmt.Sprintf(
 				"without faults, it sent replica %d %s, in a period with %d new entries and at most %d heartbeats",
 				id, excess, budget.newEntries, budget.heartbeats))
 		}

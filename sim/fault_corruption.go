@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -47,7 +48,7 @@ import (
 
 // corrupt stops the process of the replica at position v, corrupts its disk, and schedules its restart. kind is one of the
 // three faults above.
-func (m *rareFaults) corrupt(v int, kind FaultKind) {
+func (m *rareFaults) corrupt(v int, kind scenario.FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
 	if !m.mayCorrupt(h) {
@@ -64,7 +65,7 @@ func (m *rareFaults) corrupt(v int, kind FaultKind) {
 	if result != corruptionInjected {
 		// The disk is unchanged, and a milder corruption may be tolerable. If the first has failed the run, this one cannot
 		// change the verdict. It is offered all the same, because it is part of the trace hash of saved failures.
-		result = injector.offer(m.corruptCopy(h, FaultDiskSector), FaultDiskSector)
+		result = injector.offer(m.corruptCopy(h, scenario.FaultDiskSector), scenario.FaultDiskSector)
 	}
 
 	// The fault counts under the kind that was drawn, even if a single sector has replaced it.
@@ -104,12 +105,12 @@ func (m *rareFaults) stopForCorruption(h *host) (shadowAtStop *replica.Memory) {
 }
 
 // corruptCopy returns a copy of the files of h, with a random corruption of that kind.
-func (m *rareFaults) corruptCopy(h *host, kind FaultKind) *vfs.Mem {
+func (m *rareFaults) corruptCopy(h *host, kind scenario.FaultKind) *vfs.Mem {
 	corruption := simdisk.Sector
 	switch kind {
-	case FaultDiskSectors:
+	case scenario.FaultDiskSectors:
 		corruption = simdisk.Sectors
-	case FaultDiskTail:
+	case scenario.FaultDiskTail:
 		corruption = simdisk.Tail
 	}
 
@@ -127,7 +128,7 @@ const (
 	corruptionInjected corruptionResult = iota
 	// corruptionWithheld means that the files would break the injector's invariant. The disk and the shadow are unchanged.
 	corruptionWithheld
-	// corruptionFailedRun means that the log has violated PropertyStorage. The disk and the shadow are unchanged.
+	// corruptionFailedRun means that the log has violated propertyStorage. The disk and the shadow are unchanged.
 	corruptionFailedRun
 )
 
@@ -151,7 +152,7 @@ func newCorruptionInjector(victim *host, shadowAtStop *replica.Memory) *corrupti
 }
 
 // offer has the oracle judge files, which have a corruption of the given kind, and acts as the table above says.
-func (c *corruptionInjector) offer(files *vfs.Mem, kind FaultKind) corruptionResult {
+func (c *corruptionInjector) offer(files *vfs.Mem, kind scenario.FaultKind) corruptionResult {
 	storage := c.victim.disk.shadowedStorage
 	finding, err := c.oracle.judge(files, kind)
 	if err != nil {

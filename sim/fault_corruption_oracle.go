@@ -7,11 +7,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // Before the simulator injects corrupt files, it tries them out: it opens a write-ahead log (a log, for short) on a copy. That
-// checks PropertyStorage, and tells fault_corruption.go what the corruption would cost, which decides whether it is injected.
+// checks propertyStorage, and tells fault_corruption.go what the corruption would cost, which decides whether it is injected.
 //
 // This file has no rules. It gathers two states, without changing the replica's storage, and has simdisk.Disk.JudgeDamage compare
 // them:
@@ -56,8 +57,8 @@ type corruptionFinding struct {
 }
 
 // judge opens the log on files, which are the disk's files after a corruption of the given kind. An error is a violation of
-// PropertyStorage.
-func (o *corruptionOracle) judge(files *vfs.Mem, kind FaultKind) (*corruptionFinding, error) {
+// propertyStorage.
+func (o *corruptionOracle) judge(files *vfs.Mem, kind scenario.FaultKind) (*corruptionFinding, error) {
 	// Open changes a storage: it counts a boot, and repairs files. So both states come from copies.
 	before, err := o.storage.memory.Clone().Open()
 	if err != nil {
@@ -69,8 +70,8 @@ func (o *corruptionOracle) judge(files *vfs.Mem, kind FaultKind) (*corruptionFin
 	// A log may have a reason not to open, so openErr is judged too.
 	damage := simdisk.Damage{
 		Files:      files,
-		OneSector:  kind == FaultDiskSector, // if so, the log must open, and lose nothing durable silently
-		Closed:     o.storage.closed,        // a clean shutdown cuts no write short, so it excuses no silent loss
+		OneSector:  kind == scenario.FaultDiskSector, // if so, the log must open, and lose nothing durable silently
+		Closed:     o.storage.closed,                 // a clean shutdown cuts no write short, so it excuses no silent loss
 		Before:     &before.State,
 		Unsynced:   o.shadowAtStop, // only to tell which writes were not synced
 		Exemptions: o.exemptions,

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 func TestUnreadableSnapshotAfterAnUnsyncedLossFailsTheRun(t *testing.T) {
@@ -12,7 +13,7 @@ func TestUnreadableSnapshotAfterAnUnsyncedLossFailsTheRun(t *testing.T) {
 	h.stop(downOrderly)
 	injector := newCorruptionInjector(h, h.disk.memory.Clone())
 	files := h.disk.log.Files.Clone()
-	finding, err := injector.oracle.judge(files, FaultDiskSector)
+	finding, err := injector.oracle.judge(files, scenario.FaultDiskSector)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,7 +21,7 @@ func TestUnreadableSnapshotAfterAnUnsyncedLossFailsTheRun(t *testing.T) {
 	// The log claims a snapshot that its files do not have.
 	finding.found.State.Snapshot.EntryID = core.EntryID{Term: 99, Index: 1 << 30}
 	result := injector.injectLoss(files, finding)
-	if result != corruptionFailedRun || w.failure == nil || w.failure.Property != PropertyStorage.Name {
+	if result != corruptionFailedRun || w.failure == nil || w.failure.Property != propertyStorage.Name {
 		t.Errorf("the result is %d, and the failure is %+v", result, w.failure)
 	}
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // This file injects the rare fault disk-full. It limits the capacity of one replica's disk for a while. Log writes that do
@@ -40,9 +41,9 @@ func (m *rareFaults) fill(v int) {
 
 	// Count the fault, and show its beginning in the trace. Its exact end depends on the replica's ticks, so until is never,
 	// and the trace shows the end once inEffect returns false.
-	w.fault(FaultDiskFull)
+	w.fault(scenario.FaultDiskFull)
 	fault := lastingFault{
-		kind:     FaultDiskFull,
+		kind:     scenario.FaultDiskFull,
 		replica:  v,
 		what:     show.Replica(uint64(v) + 1),
 		until:    never,
@@ -58,7 +59,7 @@ func (m *rareFaults) fill(v int) {
 // more) begins to arrive, because the two would hardly ever coincide by chance. It does nothing once the faults have stopped.
 func (m *rareFaults) sawWrite(h *host, wr *replica.Write) {
 	beginsHugeSnapshot := wr.ChunkSet && wr.Chunk.Offset == 0 && wr.Chunk.Snapshot.Size >= hugeBytes
-	if !beginsHugeSnapshot || m.stopped || !m.w.scenario.Faults.Has(FaultDiskFull) {
+	if !beginsHugeSnapshot || m.stopped || !m.w.scenario.Faults.Has(scenario.FaultDiskFull) {
 		return
 	}
 	if m.w.source.Chance(m.victims, 1, 2) {

@@ -46,7 +46,7 @@ type diskLoss struct {
 	operator *operator
 	nemesis  *nemesis
 	st       choice.Stream
-	kind     FaultKind
+	kind     scenario.FaultKind
 	stage    lossStage
 	victim   int
 	backup   *vfs.Mem
@@ -68,8 +68,8 @@ func (l *diskLoss) begin() {
 	l.victim, l.leader = -1, -1
 	l.stage = lossOver
 	l.st = w.stream("loss", 0, 0)
-	kinds := []FaultKind{}
-	for k := range FaultCount {
+	kinds := []scenario.FaultKind{}
+	for k := range scenario.FaultCount {
 		if scenario.DiskLossFaults.Has(k) && w.scenario.Faults.Has(k) {
 			kinds = append(kinds, k)
 		}
@@ -144,7 +144,7 @@ func (l *diskLoss) strike() {
 	h.stop(downPower)
 	h.kept = kept{}
 	l.before = h.disk.memory.Durable()
-	if l.kind == FaultDiskDamaged {
+	if l.kind == scenario.FaultDiskDamaged {
 		h.disk.log.CorruptVote()
 		h.disk.corrupt = true
 		l.stage = lossStarted
@@ -152,7 +152,7 @@ func (l *diskLoss) strike() {
 		w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, show.Replica(uint64(l.victim)+1))
 		h.start()
 		if w.failure == nil && !h.out {
-			w.failAt(Safety, l.victim, PropertyDamage, "the replica started on a damaged disk")
+			w.failAt(Safety, l.victim, propertyDamage, "the replica started on a damaged disk")
 		}
 		return
 	}
@@ -162,7 +162,7 @@ func (l *diskLoss) strike() {
 
 // handleError implements errorHandler. It is correct for the victim to refuse to start on its corrupt disk.
 func (l *diskLoss) handleError(h *host, op failedOp, err error) bool {
-	if op != failedStart || l.kind != FaultDiskDamaged || h.index != l.victim || l.stage != lossStarted ||
+	if op != failedStart || l.kind != scenario.FaultDiskDamaged || h.index != l.victim || l.stage != lossStarted ||
 		!errors.Is(err, replica.ErrCorrupt) {
 		return false
 	}
@@ -189,14 +189,14 @@ func (l *diskLoss) start() {
 		return
 	}
 	backup := l.backup
-	if l.kind == FaultDiskWiped {
+	if l.kind == scenario.FaultDiskWiped {
 		backup = nil
 	}
 	keepBoot := w.source.Chance(l.st, 1, 2)
 	h.disk.rollBack(backup, keepBoot)
 	if backup != nil && !w.checker.SameMembers(l.victim, h.disk.memory.Durable()) {
 		// The backup has other members, so only an empty disk is safe.
-		l.kind, backup = FaultDiskWiped, nil
+		l.kind, backup = scenario.FaultDiskWiped, nil
 		h.disk.rollBack(nil, keepBoot)
 	}
 	l.purge()
@@ -301,7 +301,7 @@ func (l *diskLoss) watch() {
 		w.excuse(exempt.UnnoticedDiskLoss)
 		l.leader = -1 // missing entries hide a loss from the leader; see core/lost.go
 	} else if l.chances > noticedWithin {
-		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(
+		w.failAt(Safety, l.leader, propertyDiskLostNoticed, fmt.Sprintf(
 			"replica %d leads term %d, and did not notice within %d election timeouts that replica %d has lost entries that it had acknowledged",
 			leader.id, l.term, noticedWithin, h.id))
 	}

@@ -1,12 +1,16 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
+)
 
 // A leader must notice a lost disk, unless the replica has reported missing entries, which explains what it lacks.
 func TestLossThatLooksLikeDamage(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		s := calm()
-		s.Spares, s.Operator = 0, OperatorScenario{}
+		s.Spares, s.Operator = 0, scenario.OperatorScenario{}
 		w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
 		w.startHosts()
 		w.runUntil(2e9)
@@ -20,7 +24,7 @@ func TestLossThatLooksLikeDamage(t *testing.T) {
 			w.runUntil(w.now + electionNanos(&s))
 			l.watch()
 		}
-		if blamed := w.failure != nil && w.failure.Property == PropertyDiskLostNoticed.Name; blamed == damaged {
+		if blamed := w.failure != nil && w.failure.Property == propertyDiskLostNoticed.Name; blamed == damaged {
 			t.Errorf("it misses entries: %t; failure: %+v", damaged, w.failure)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A replica halts when its disk fails or a snapshot cannot be restored. Its process then exits, and restarts later. Half of
@@ -35,11 +36,11 @@ func (h *host) linger() {
 	h.replica.Tick(uint32(w.scenario.ElectionTicks), 0, false)
 	h.replica.Completed(h.writes.appended, nil) // a late completion
 	if h.replica.TakeSnapshot() {
-		w.failAt(Safety, h.index, PropertyHalted, "it takes a snapshot")
+		w.failAt(Safety, h.index, propertyHalted, "it takes a snapshot")
 	}
 	for slot := range w.requests.slots {
 		if q := &w.requests.slots[slot]; q.out && int(q.host) == h.index {
-			w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf(
+			w.failAt(Safety, h.index, propertyAnsweredOnce, fmt.Sprintf(
 				"the replica has halted, and request %#x gets no answer", w.requests.tag(uint32(slot))))
 		}
 	}
@@ -54,12 +55,12 @@ func (n *nemesis) handleError(h *host, op failedOp, _ error) bool {
 		return op == failedSync
 	}
 	if h.replica.Halted() == nil {
-		w.failAt(Safety, h.index, PropertySync, "the replica did not halt after a failed sync")
+		w.failAt(Safety, h.index, propertySync, "the replica did not halt after a failed sync")
 		return true
 	}
-	w.fault(FaultDiskFail)
+	w.fault(scenario.FaultDiskFail)
 	w.publish(TraceEvent{
-		Kind: TraceFault, Replica: h.index, Words: [4]uint64{uint64(FaultDiskFail)},
+		Kind: TraceFault, Replica: h.index, Words: [4]uint64{uint64(scenario.FaultDiskFail)},
 		Detail: show.Replica(uint64(h.id)) + ", a sync failed",
 	})
 	h.linger()
@@ -82,7 +83,7 @@ func (m *rareFaults) handleError(h *host, op failedOp, err error) bool {
 			why = replica.HaltRestore
 		}
 		if e := h.replica.Halted(); e == nil || e.Reason != why || !errors.Is(e, err) {
-			w.failAt(Safety, h.index, PropertyRestore, fmt.Sprintf(
+			w.failAt(Safety, h.index, propertyRestore, fmt.Sprintf(
 				"a task of its state machine failed, and the replica did not halt with that error: %v; it says %v",
 				err, e))
 		}
@@ -92,7 +93,7 @@ func (m *rareFaults) handleError(h *host, op failedOp, err error) bool {
 	default:
 		return false
 	}
-	w.fault(FaultRestoreFail)
+	w.fault(scenario.FaultRestoreFail)
 	if op == failedRestore {
 		w.mark(check.MarkRestoreFailed)
 	}

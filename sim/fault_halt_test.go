@@ -40,7 +40,7 @@ func TestHaltedReplicaThatGoesOnIsFound(t *testing.T) {
 	w, _ := quietWorld(t, 1, nil)
 	w.hosts[w.leader()].lingers = true // the replica has not halted, so it keeps working
 	w.runUntil(w.now + 1e9)
-	if w.failure == nil || w.failure.Property != PropertyHalted.Name {
+	if w.failure == nil || w.failure.Property != propertyHalted.Name {
 		t.Errorf("%+v", w.failure)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // The nemesis starts and ends most faults. At each move it draws a fault, and either starts it at once or waits for a
@@ -21,7 +22,7 @@ type nemesis struct {
 	victims  choice.Stream
 	times    choice.Stream
 	odds     *choice.Weights
-	kinds    []FaultKind // by position in odds; the first means none
+	kinds    []scenario.FaultKind // by position in odds; the first means none
 	stopped  bool
 
 	faults []fault
@@ -34,12 +35,12 @@ type nemesis struct {
 	cascade int // the number of moves that are to follow in quick succession
 
 	triggerWait
-	ambush FaultKind // the fault that waits for its trigger
+	ambush scenario.FaultKind // the fault that waits for its trigger
 }
 
 // A fault is an active fault that has a duration.
 type fault struct {
-	kind FaultKind
+	kind scenario.FaultKind
 	used bool
 	host int8 // the affected replica, or -1
 	at   int  // for swizzle and depose: the next step of the plan
@@ -61,7 +62,7 @@ func (n *nemesis) begin() {
 	n.chosen = -1
 	w.setRules()
 	weights := []uint32{1}
-	n.kinds = append([]FaultKind{FaultCount}, s.NemesisFaults()...)
+	n.kinds = append([]scenario.FaultKind{scenario.FaultCount}, s.NemesisFaults()...)
 	for _, k := range n.kinds[1:] {
 		weights = append(weights, faultWeights[k])
 	}
@@ -106,7 +107,7 @@ func (n *nemesis) move() {
 	}
 	s := w.scenario
 	kind := n.kinds[w.source.Pick(n.moves, n.odds)]
-	if kind != FaultCount {
+	if kind != scenario.FaultCount {
 		switch {
 		case n.armed == triggerNone && w.source.Chance(n.moves, uint32(s.Nemesis.Ambush), 100):
 			n.armTrigger(kind)
@@ -121,7 +122,7 @@ func (n *nemesis) move() {
 }
 
 // armTrigger makes the fault wait for a random trigger.
-func (n *nemesis) armTrigger(kind FaultKind) {
+func (n *nemesis) armTrigger(kind scenario.FaultKind) {
 	n.ambush = kind
 	n.arm(n.w, n.moves, allTriggers[:])
 }
@@ -136,35 +137,35 @@ func (n *nemesis) fire() {
 }
 
 // start starts a fault. chosen is the replica at which its trigger occurred, or -1.
-func (n *nemesis) start(kind FaultKind, chosen int) {
+func (n *nemesis) start(kind scenario.FaultKind, chosen int) {
 	w := n.w
 	switch kind {
-	case FaultSplit, FaultIsolate, FaultOneWay, FaultBridge, FaultRing, FaultMatrix:
+	case scenario.FaultSplit, scenario.FaultIsolate, scenario.FaultOneWay, scenario.FaultBridge, scenario.FaultRing, scenario.FaultMatrix:
 		n.part(kind, chosen)
-	case FaultClog:
+	case scenario.FaultClog:
 		n.clog(chosen)
-	case FaultSwizzle:
+	case scenario.FaultSwizzle:
 		n.swizzle()
-	case FaultDepose:
+	case scenario.FaultDepose:
 		n.depose(chosen)
-	case FaultCrash:
+	case scenario.FaultCrash:
 		v := n.victim(chosen)
 		n.kill(kind, 1<<v, downCrash)
-	case FaultPowerOne:
+	case scenario.FaultPowerOne:
 		n.kill(kind, 1<<n.victim(chosen), downPower)
-	case FaultPowerMinority:
+	case scenario.FaultPowerMinority:
 		n.kill(kind, n.some(chosen, (bits.OnesCount64(w.electorate())-1)/2), downPower)
-	case FaultPowerMajority:
+	case scenario.FaultPowerMajority:
 		n.kill(kind, n.some(chosen, bits.OnesCount64(w.electorate())/2+1), downPower)
-	case FaultPowerAll:
+	case scenario.FaultPowerAll:
 		n.kill(kind, 1<<len(w.hosts)-1, downPower)
-	case FaultPause:
+	case scenario.FaultPause:
 		n.pauseProcess(n.victim(chosen))
-	case FaultDiskSlow, FaultDiskStall, FaultApplySlow, FaultApplyStall:
+	case scenario.FaultDiskSlow, scenario.FaultDiskStall, scenario.FaultApplySlow, scenario.FaultApplyStall:
 		n.slow(kind, n.victim(chosen))
-	case FaultDiskFail:
+	case scenario.FaultDiskFail:
 		w.hosts[n.victim(chosen)].writes.failing = true
-	case FaultClockFast, FaultClockSlow, FaultClockStop, FaultClockJump:
+	case scenario.FaultClockFast, scenario.FaultClockSlow, scenario.FaultClockStop, scenario.FaultClockJump:
 		n.skew(kind, n.victim(chosen))
 	}
 }
@@ -203,12 +204,12 @@ func (n *nemesis) some(chosen, size int) uint64 {
 }
 
 // slot records a fault of one replica, and schedules its end.
-func (n *nemesis) slot(kind FaultKind, host int, nanos uint64) uint32 {
+func (n *nemesis) slot(kind scenario.FaultKind, host int, nanos uint64) uint32 {
 	return n.slotFor(kind, host, nanos, "")
 }
 
 // slotFor is like slot, for a fault that hits several replicas or needs the description what.
-func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) uint32 {
+func (n *nemesis) slotFor(kind scenario.FaultKind, host int, nanos uint64, what string) uint32 {
 	if host >= 0 {
 		what = strings.TrimSuffix(show.Replica(uint64(host)+1)+", "+what, ", ")
 	}
@@ -235,32 +236,32 @@ func (n *nemesis) inEffect(slot uint32) bool {
 		return false
 	}
 	switch f.kind {
-	case FaultSplit, FaultIsolate, FaultOneWay, FaultBridge, FaultRing, FaultMatrix:
+	case scenario.FaultSplit, scenario.FaultIsolate, scenario.FaultOneWay, scenario.FaultBridge, scenario.FaultRing, scenario.FaultMatrix:
 		return n.partition == slot+1
-	case FaultDepose:
+	case scenario.FaultDepose:
 		return f.at == 0 || n.partition == slot+1 // its partition begins with its second step
-	case FaultClog:
+	case scenario.FaultClog:
 		return f.clogged
-	case FaultPause:
+	case scenario.FaultPause:
 		return w.hosts[f.host].paused
-	case FaultDiskSlow, FaultApplySlow:
+	case scenario.FaultDiskSlow, scenario.FaultApplySlow:
 		return w.hosts[f.host].deviceOf(f.kind).slowUntil == f.slowUntil
-	case FaultDiskStall, FaultApplyStall:
+	case scenario.FaultDiskStall, scenario.FaultApplyStall:
 		return w.hosts[f.host].deviceOf(f.kind).stalled(w)
 	}
 	return true
 }
 
 // deviceOf returns the device that a fault of this kind slows or stalls.
-func (h *host) deviceOf(kind FaultKind) *device {
-	if kind == FaultApplySlow || kind == FaultApplyStall {
+func (h *host) deviceOf(kind scenario.FaultKind) *device {
+	if kind == scenario.FaultApplySlow || kind == scenario.FaultApplyStall {
 		return &h.applier
 	}
 	return &h.disk.device
 }
 
 // kill ends the processes in set at the same instant, and schedules their restarts.
-func (n *nemesis) kill(kind FaultKind, set uint64, why downReason) {
+func (n *nemesis) kill(kind scenario.FaultKind, set uint64, why downReason) {
 	w := n.w
 	hit := uint64(0)
 	for i := range w.hosts {
@@ -287,15 +288,15 @@ func (n *nemesis) pauseProcess(v int) {
 	if h.role.role == core.RoleLeader && nanos > electionNanos(n.w.scenario) {
 		n.w.mark(check.MarkLeaderPaused)
 	}
-	n.slot(FaultPause, v, nanos)
+	n.slot(scenario.FaultPause, v, nanos)
 	h.pause()
 }
 
-func (n *nemesis) slow(kind FaultKind, v int) {
+func (n *nemesis) slow(kind scenario.FaultKind, v int) {
 	w := n.w
 	d := w.hosts[v].deviceOf(kind)
 	nanos := n.duration()
-	if kind == FaultDiskSlow || kind == FaultApplySlow {
+	if kind == scenario.FaultDiskSlow || kind == scenario.FaultApplySlow {
 		d.slowUntil = w.now + nanos
 		d.slowFactor = w.source.ChooseLog(n.times, 4, 256)
 		slot := n.slotFor(kind, v, nanos, fmt.Sprintf("%d times slower", d.slowFactor))
@@ -306,10 +307,10 @@ func (n *nemesis) slow(kind FaultKind, v int) {
 	}
 }
 
-func (n *nemesis) skew(kind FaultKind, v int) {
+func (n *nemesis) skew(kind scenario.FaultKind, v int) {
 	w := n.w
 	h := &w.hosts[v]
-	if kind == FaultClockJump {
+	if kind == scenario.FaultClockJump {
 		timeout := electionNanos(w.scenario)
 		n.jump(v, w.source.ChooseLog(n.times, timeout/8, timeout*32))
 		return
@@ -321,9 +322,9 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 	}
 	nanos, percent := n.duration(), uint64(0)
 	switch kind {
-	case FaultClockFast:
+	case scenario.FaultClockFast:
 		percent = w.source.ChooseRange(n.times, 110, 800)
-	case FaultClockSlow:
+	case scenario.FaultClockSlow:
 		percent = w.source.ChooseRange(n.times, 10, 90)
 	}
 	f := &n.faults[n.slotFor(kind, v, nanos, fmt.Sprintf("at %d %%", percent))]
@@ -337,8 +338,8 @@ func (n *nemesis) jump(v int, nanos uint64) {
 	if nanos > electionNanos(w.scenario) {
 		w.mark(check.MarkClockJump)
 	}
-	w.fault(FaultClockJump)
-	w.emitFault(v, uint64(FaultClockJump), 0, nanos, 0,
+	w.fault(scenario.FaultClockJump)
+	w.emitFault(v, uint64(scenario.FaultClockJump), 0, nanos, 0,
 		show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 	w.hosts[v].jump(nanos)
 }
@@ -349,7 +350,7 @@ func (n *nemesis) end(slot uint32) {
 	if !f.used {
 		return
 	}
-	if (f.kind == FaultSwizzle && !n.swizzleOn(f, slot)) || (f.kind == FaultDepose && !n.continueDepose(slot)) {
+	if (f.kind == scenario.FaultSwizzle && !n.swizzleOn(f, slot)) || (f.kind == scenario.FaultDepose && !n.continueDepose(slot)) {
 		return
 	}
 	n.undo(f, slot)
@@ -367,14 +368,14 @@ func (n *nemesis) undo(f *fault, slot uint32) {
 		n.reconnect()
 	}
 	switch {
-	case f.kind == FaultDepose:
+	case f.kind == scenario.FaultDepose:
 		if f.at == 0 {
 			n.unclogLeader(netsim.End(f.host), false)
 		}
-	case f.kind == FaultClog:
+	case f.kind == scenario.FaultClog:
 		n.released = w.network.Unclog(w.now, f.from, f.to, n.released[:0])
 		w.release(n.released)
-	case f.kind == FaultPause:
+	case f.kind == scenario.FaultPause:
 		if h := &w.hosts[f.host]; h.paused {
 			h.resume()
 			w.touched(h.index)
@@ -398,10 +399,10 @@ func (n *nemesis) heal() {
 }
 
 // faultWeights are the relative frequencies with which the nemesis starts faults.
-var faultWeights = [FaultCount]uint32{
-	FaultSplit: 5, FaultIsolate: 6, FaultOneWay: 3, FaultBridge: 3, FaultRing: 2, FaultMatrix: 3,
-	FaultClog: 3, FaultSwizzle: 2, FaultDepose: 6,
-	FaultCrash: 6, FaultPowerOne: 4, FaultPowerMinority: 2, FaultPowerMajority: 4, FaultPowerAll: 3,
-	FaultPause: 5, FaultDiskSlow: 2, FaultDiskStall: 3, FaultDiskFail: 3, FaultApplySlow: 2, FaultApplyStall: 3,
-	FaultClockFast: 2, FaultClockSlow: 2, FaultClockStop: 1, FaultClockJump: 2,
+var faultWeights = [scenario.FaultCount]uint32{
+	scenario.FaultSplit: 5, scenario.FaultIsolate: 6, scenario.FaultOneWay: 3, scenario.FaultBridge: 3, scenario.FaultRing: 2, scenario.FaultMatrix: 3,
+	scenario.FaultClog: 3, scenario.FaultSwizzle: 2, scenario.FaultDepose: 6,
+	scenario.FaultCrash: 6, scenario.FaultPowerOne: 4, scenario.FaultPowerMinority: 2, scenario.FaultPowerMajority: 4, scenario.FaultPowerAll: 3,
+	scenario.FaultPause: 5, scenario.FaultDiskSlow: 2, scenario.FaultDiskStall: 3, scenario.FaultDiskFail: 3, scenario.FaultApplySlow: 2, scenario.FaultApplyStall: 3,
+	scenario.FaultClockFast: 2, scenario.FaultClockSlow: 2, scenario.FaultClockStop: 1, scenario.FaultClockJump: 2,
 }

@@ -12,19 +12,19 @@ import (
 // Each kind of fault occurs when it is enabled alone, is survivable, and is undone at the end.
 func TestEachFaultAlone(t *testing.T) {
 	testsize.Slow(t)
-	for kind := range FaultCount {
+	for kind := range scenario.FaultCount {
 		t.Run(kind.String(), func(t *testing.T) {
 			happened := uint64(0)
 			for seed := uint64(0); seed < 4 && (happened == 0 || (testsize.Full() && !testing.Short())); seed++ {
-				s := Bench()
+				s := scenario.Bench()
 				s.Replicas = 5
 				s.FaultNanos = testsize.Pick[uint64](2e9, 5e9)
 				s.SnapshotBytes = 8 << 10
 				if scenario.DiskLossFaults.Has(kind) {
 					s.FaultNanos = 30e9 // a run has one, and only when it is safe
 				}
-				s.Faults = FaultSet(0).With(kind)
-				s.Nemesis = NemesisScenario{EveryNanos: 300e6, DurationNanos: 600e6, Cascade: 20, Ambush: 40}
+				s.Faults = scenario.FaultSet(0).With(kind)
+				s.Nemesis = scenario.NemesisScenario{EveryNanos: 300e6, DurationNanos: 600e6, Cascade: 20, Ambush: 40}
 				r := Run(&Options{Seed: seed, Scenario: &s})
 				if r.Verdict != Passed {
 					t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
@@ -32,8 +32,8 @@ func TestEachFaultAlone(t *testing.T) {
 				happened += r.Faults[kind]
 				for other, n := range r.Faults {
 					// A client that gives up closes its connection, and so does a machine that goes down.
-					if n != 0 && FaultKind(other) != kind && FaultKind(other) != FaultClientCut {
-						t.Errorf("seed %d: %v hit %d times, though it is off", seed, FaultKind(other), n)
+					if n != 0 && scenario.FaultKind(other) != kind && scenario.FaultKind(other) != scenario.FaultClientCut {
+						t.Errorf("seed %d: %v hit %d times, though it is off", seed, scenario.FaultKind(other), n)
 					}
 				}
 			}
@@ -106,14 +106,14 @@ func TestHealUndoesEverything(t *testing.T) {
 
 // An ambush strikes at its trigger, not before, and only once.
 func TestAmbushWaitsForItsMoment(t *testing.T) {
-	s := Bench()
-	s.Faults = FaultSet(0).With(FaultCrash)
-	s.Nemesis = NemesisScenario{EveryNanos: never / 8, DurationNanos: 200e6}
+	s := scenario.Bench()
+	s.Faults = scenario.FaultSet(0).With(scenario.FaultCrash)
+	s.Nemesis = scenario.NemesisScenario{EveryNanos: never / 8, DurationNanos: 200e6}
 	w := newTestWorld(t, &Options{Scenario: &s})
 	w.startHosts()
 	w.runUntil(1e9)
 	n := w.nemesis()
-	n.ambush, n.armed, n.countdown = FaultCrash, triggerProposal, 3
+	n.ambush, n.armed, n.countdown = scenario.FaultCrash, triggerProposal, 3
 	seen := 0
 	for w.failure == nil && n.armed != triggerNone {
 		before := w.cluster().ledger.entriesLen()
@@ -128,8 +128,8 @@ func TestAmbushWaitsForItsMoment(t *testing.T) {
 	if n.pending {
 		t.Error("did not strike")
 	}
-	if w.result.Faults[FaultCrash] != 1 {
-		t.Errorf("%d crashes", w.result.Faults[FaultCrash])
+	if w.result.Faults[scenario.FaultCrash] != 1 {
+		t.Errorf("%d crashes", w.result.Faults[scenario.FaultCrash])
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // setRules puts the packet faults of the scenario into effect, for the packets that the rules first do not cover.
@@ -15,18 +16,18 @@ func (w *world) setRules(first ...netsim.Rule) {
 	s := w.scenario
 	l := &s.Links
 	w.filtered = len(first) > 0
-	on := func(k FaultKind, weight uint32) uint32 {
+	on := func(k scenario.FaultKind, weight uint32) uint32 {
 		if s.Faults.Has(k) {
 			return weight
 		}
 		return 0
 	}
 	weights := netsim.Weights{
-		Lost:       on(FaultLoss, l.Loss),
-		Duplicated: on(FaultDuplicate, l.Duplicate),
-		Reordered:  on(FaultReorder, l.Reorder),
-		Straggling: on(FaultStraggle, l.Straggle),
-		Corrupted:  on(FaultCorrupt, l.Corrupt),
+		Lost:       on(scenario.FaultLoss, l.Loss),
+		Duplicated: on(scenario.FaultDuplicate, l.Duplicate),
+		Reordered:  on(scenario.FaultReorder, l.Reorder),
+		Straggling: on(scenario.FaultStraggle, l.Straggle),
+		Corrupted:  on(scenario.FaultCorrupt, l.Corrupt),
 	}
 	sum := weights.Lost + weights.Duplicated + weights.Reordered + weights.Straggling + weights.Corrupted
 	if sum == 0 {
@@ -40,27 +41,27 @@ func (w *world) setRules(first ...netsim.Rule) {
 }
 
 // part starts a partition, which replaces the previous one, and decides on which side each client is.
-func (n *nemesis) part(kind FaultKind, chosen int) {
+func (n *nemesis) part(kind scenario.FaultKind, chosen int) {
 	w := n.w
 	size := w.installed // a replica that is installed later is on all sides
 	voters := bits.OnesCount64(w.electorate())
 	var m netsim.Matrix
 	switch kind {
-	case FaultIsolate:
+	case scenario.FaultIsolate:
 		m = netsim.Isolate(size, netsim.End(n.victim(chosen)))
-	case FaultSplit:
+	case scenario.FaultSplit:
 		// With the leader on the smaller side, logs diverge.
 		m = netsim.TwoSides(size, n.some(chosen, 1+w.source.Choose(n.victims, max(voters-1, 1))))
-	case FaultOneWay:
+	case scenario.FaultOneWay:
 		// Choose replicas that can send but not receive, or the reverse.
 		side := n.some(chosen, 1+w.source.Choose(n.victims, max(voters-1, 1)))
 		if all := uint64(1)<<size - 1; side != all && w.source.Chance(n.victims, 1, 2) {
 			side = all &^ side
 		}
 		m = netsim.OneWay(size, side)
-	case FaultBridge:
+	case scenario.FaultBridge:
 		m = netsim.ShapeBridge.Draw(w.source, n.victims, size)
-	case FaultRing:
+	case scenario.FaultRing:
 		m = []netsim.Shape{netsim.ShapeRing, netsim.ShapeChain, netsim.ShapeStar}[w.source.Choose(n.victims, 3)].
 			Draw(w.source, n.victims, size)
 	default:
@@ -120,11 +121,11 @@ func (n *nemesis) clog(chosen int) {
 		return
 	}
 	for i := range n.faults {
-		if f := &n.faults[i]; f.used && f.kind == FaultClog && f.from == netsim.End(from) && f.to == netsim.End(to) {
+		if f := &n.faults[i]; f.used && f.kind == scenario.FaultClog && f.from == netsim.End(from) && f.to == netsim.End(to) {
 			return
 		}
 	}
-	f := &n.faults[n.slotFor(FaultClog, -1, n.duration(), fmt.Sprintf("r%d to r%d", from+1, to+1))]
+	f := &n.faults[n.slotFor(scenario.FaultClog, -1, n.duration(), fmt.Sprintf("r%d to r%d", from+1, to+1))]
 	f.from, f.to = netsim.End(from), netsim.End(to)
 	f.clogged = true
 	w.network.Clog(f.from, f.to)
@@ -132,13 +133,13 @@ func (n *nemesis) clog(chosen int) {
 
 func (n *nemesis) swizzle() {
 	for i := range n.faults {
-		if f := &n.faults[i]; f.used && f.kind == FaultSwizzle {
+		if f := &n.faults[i]; f.used && f.kind == scenario.FaultSwizzle {
 			return
 		}
 	}
 	plan := netsim.DrawSwizzle(n.w.source, n.victims, n.w.installed)
 	what := show.Ends(plan.Clog) + " clogged one after another, released in the order " + show.Ends(plan.Unclog)
-	n.faults[n.slotFor(FaultSwizzle, -1, 0, what)].plan = plan
+	n.faults[n.slotFor(scenario.FaultSwizzle, -1, 0, what)].plan = plan
 }
 
 // swizzleOn does the next step of the plan, and reports whether it was the last.
@@ -172,7 +173,7 @@ func (n *nemesis) depose(chosen int) {
 		return
 	}
 	for i := range n.faults {
-		if f := &n.faults[i]; f.used && f.kind == FaultDepose {
+		if f := &n.faults[i]; f.used && f.kind == scenario.FaultDepose {
 			return
 		}
 	}
@@ -181,10 +182,10 @@ func (n *nemesis) depose(chosen int) {
 			w.network.Clog(netsim.End(p), netsim.End(leader))
 		}
 	}
-	n.slotFor(FaultDepose, leader, n.eighths(3),
+	n.slotFor(scenario.FaultDepose, leader, n.eighths(3),
 		"the leader, is cut off for some election timeouts. Before that, messages to it are held back")
-	if w.scenario.Faults.Has(FaultClockSlow) && w.source.Chance(n.victims, 1, 4) {
-		n.skew(FaultClockSlow, leader)
+	if w.scenario.Faults.Has(scenario.FaultClockSlow) && w.source.Chance(n.victims, 1, 4) {
+		n.skew(scenario.FaultClockSlow, leader)
 	}
 }
 
@@ -234,7 +235,7 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 func (n *nemesis) unclogLeader(leader netsim.End, late bool) {
 	w := n.w
 	for i := range n.faults {
-		if f := &n.faults[i]; f.kind == FaultClog && f.to == leader {
+		if f := &n.faults[i]; f.kind == scenario.FaultClog && f.to == leader {
 			f.clogged = false
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Members are added and removed, singly and in groups, through learners and joint configurations. That includes the
@@ -33,8 +34,8 @@ func TestTransfersAlone(t *testing.T) {
 		t.Error("members changed")
 	}
 	// An unreachable target does not take over.
-	s.Faults = s.Faults.With(FaultPause, FaultIsolate, FaultLoss)
-	s.Nemesis = NemesisScenario{EveryNanos: 300e6, DurationNanos: 300e6}
+	s.Faults = s.Faults.With(scenario.FaultPause, scenario.FaultIsolate, scenario.FaultLoss)
+	s.Nemesis = scenario.NemesisScenario{EveryNanos: 300e6, DurationNanos: 300e6}
 	s.Operator.Ambush = 30
 	passes(t, s, check.MarkTransferAborted, check.MarkVoteOverStickiness)
 }
@@ -43,9 +44,9 @@ func TestTransfersAlone(t *testing.T) {
 // difference.
 func TestLeasesAlone(t *testing.T) {
 	s := calm()
-	s.Spares, s.Operator = 0, OperatorScenario{}
-	s.Faults = s.Faults.With(FaultIsolate, FaultDepose, FaultCrash, FaultPause)
-	s.Nemesis = NemesisScenario{EveryNanos: 500e6, DurationNanos: 500e6, Ambush: 30}
+	s.Spares, s.Operator = 0, scenario.OperatorScenario{}
+	s.Faults = s.Faults.With(scenario.FaultIsolate, scenario.FaultDepose, scenario.FaultCrash, scenario.FaultPause)
+	s.Nemesis = scenario.NemesisScenario{EveryNanos: 500e6, DurationNanos: 500e6, Ambush: 30}
 	s.Traffic.RatePerSecond = 400
 	s.Traffic.ReadsInLog, s.Traffic.Barriers = 0, 50
 	s.Traffic.LeaseReads, s.LeaseDriftPPM = 80, plan.TrueDriftPPM(s.DriftPPM)
@@ -59,7 +60,7 @@ func TestLeasesAlone(t *testing.T) {
 // A voter of higher priority gets to lead, and keeps leading.
 func TestPrioritiesAlone(t *testing.T) {
 	s := calm()
-	s.Spares, s.Operator = 0, OperatorScenario{}
+	s.Spares, s.Operator = 0, scenario.OperatorScenario{}
 	s.Priorities = []uint8{0, 0, 3}
 	for seed := range testsize.Pick[uint64](2, 6) {
 		w := newTestWorld(t, &Options{Seed: seed, Scenario: &s})
@@ -119,7 +120,7 @@ func TestOperatorIsAnsweredOnce(t *testing.T) {
 // not yet started.
 func TestOperatorsMachines(t *testing.T) {
 	s := calm()
-	s.Operator = OperatorScenario{}
+	s.Operator = scenario.OperatorScenario{}
 	w, _ := quietWorld(t, 1, func(b *Scenario) { *b = s })
 	o := w.operator()
 	o.install(3)
@@ -137,7 +138,7 @@ func TestOperatorsMachines(t *testing.T) {
 		t.Errorf("replica %d was to be shut down and started again", leader+1)
 	}
 	o.retire(3)
-	w.nemesis().kill(FaultPowerAll, 0b1111, downPower)
+	w.nemesis().kill(scenario.FaultPowerAll, 0b1111, downPower)
 	w.runUntil(w.now + 1e9)
 	w.heal()
 	if w.failure != nil {
@@ -153,7 +154,7 @@ func TestOperatorsMachines(t *testing.T) {
 // A client reaches every replica even if the leader hints form a cycle.
 func TestClientsGetOutOfCircles(t *testing.T) {
 	w := newTestWorld(t, &Options{Scenario: &Scenario{Replicas: 5, TickNanos: 1e6, ElectionTicks: 10, HeartbeatTicks: 1,
-		Limits: LimitScenario(core.DefaultLimits()), Traffic: TrafficScenario{Clients: 1, RatePerSecond: 1, TimeoutNanos: 1e9}}})
+		Limits: scenario.LimitScenario(core.DefaultLimits()), Traffic: scenario.TrafficScenario{Clients: 1, RatePerSecond: 1, TimeoutNanos: 1e9}}})
 	for _, hints := range [][5]core.ReplicaID{
 		{}, {2, 1}, {2, 3, 1}, {2, 3, 4, 1}, {2, 3, 4, 5, 1}, {4, 4, 4, 1, 4}, {2, 1, 1, 1, 1}, {5, 5, 5, 5, 4},
 	} {

@@ -27,7 +27,7 @@ type rareFaults struct {
 	moves   choice.Stream
 	victims choice.Stream
 	times   choice.Stream
-	kinds   []FaultKind // the first means none
+	kinds   []scenario.FaultKind // the first means none
 	stopped bool
 }
 
@@ -36,8 +36,8 @@ func (m *rareFaults) begin() {
 	m.moves = w.stream("mishap/move", 0, 0)
 	m.victims = w.stream("mishap/victim", 0, 0)
 	m.times = w.stream("mishap/time", 0, 0)
-	m.kinds = []FaultKind{FaultCount}
-	for k := range FaultCount {
+	m.kinds = []scenario.FaultKind{scenario.FaultCount}
+	for k := range scenario.FaultCount {
 		if scenario.RareFaults.Has(k) && w.scenario.Faults.Has(k) {
 			m.kinds = append(m.kinds, k)
 		}
@@ -65,17 +65,17 @@ func (m *rareFaults) handle(event) {
 }
 
 // start starts a fault at the replica at position v.
-func (m *rareFaults) start(kind FaultKind, v int) {
+func (m *rareFaults) start(kind scenario.FaultKind, v int) {
 	switch kind {
-	case FaultSaveFail:
+	case scenario.FaultSaveFail:
 		m.failSaves(v)
-	case FaultRestoreFail:
+	case scenario.FaultRestoreFail:
 		m.failRestore(v)
-	case FaultClockLeap:
+	case scenario.FaultClockLeap:
 		m.leap(v)
-	case FaultDiskFull:
+	case scenario.FaultDiskFull:
 		m.fill(v)
-	case FaultDiskSector, FaultDiskSectors, FaultDiskTail:
+	case scenario.FaultDiskSector, scenario.FaultDiskSectors, scenario.FaultDiskTail:
 		m.corrupt(v, kind)
 	}
 }
@@ -100,8 +100,8 @@ func (m *rareFaults) failSaves(v int) {
 			d.savesFailUntil = max(d.savesFailUntil, w.now+nanos)
 		}
 	}
-	w.fault(FaultSaveFail)
-	w.emitLasting(lastingFault{kind: FaultSaveFail, replica: v, what: show.Set(set), until: w.now + nanos,
+	w.fault(scenario.FaultSaveFail)
+	w.emitLasting(lastingFault{kind: scenario.FaultSaveFail, replica: v, what: show.Set(set), until: w.now + nanos,
 		inEffect: func() bool { return !m.stopped }}, [2]uint64{set, nanos})
 }
 
@@ -113,7 +113,7 @@ func (m *rareFaults) failRestore(v int) {
 		return
 	}
 	if w.source.Chance(w.stream("mishap/machine", 0, 0), 1, 3) {
-		w.emitFault(v, uint64(FaultRestoreFail), 0, 1<<v, 0, show.Replica(uint64(v)+1)+", its state machine")
+		w.emitFault(v, uint64(scenario.FaultRestoreFail), 0, 1<<v, 0, show.Replica(uint64(v)+1)+", its state machine")
 		h.machine.failing = true
 		return
 	}
@@ -123,11 +123,11 @@ func (m *rareFaults) failRestore(v int) {
 	name := show.Replica(uint64(v) + 1)
 	if w.source.Chance(w.stream("mishap/unsendable", 0, 0), 1, 4) {
 		h.unsendable = true
-		w.emitLasting(lastingFault{kind: FaultRestoreFail, replica: v, what: name + ", its snapshots for peers",
+		w.emitLasting(lastingFault{kind: scenario.FaultRestoreFail, replica: v, what: name + ", its snapshots for peers",
 			until: never, inEffect: func() bool { return h.unsendable && h.replica != nil }}, [2]uint64{1 << v})
 		return
 	}
-	w.emitFault(v, uint64(FaultRestoreFail), 0, 1<<v, 0, name)
+	w.emitFault(v, uint64(scenario.FaultRestoreFail), 0, 1<<v, 0, name)
 	if w.source.Chance(w.stream("mishap/decayed", 0, 0), 1, 3) {
 		m.decaySnapshots()
 		return
@@ -139,7 +139,7 @@ func (m *rareFaults) failRestore(v int) {
 
 // decaySnapshots makes the latest snapshot of every replica unreadable for its peers, so that whichever leads must replace it.
 func (m *rareFaults) decaySnapshots() {
-	m.w.fault(FaultRestoreFail)
+	m.w.fault(scenario.FaultRestoreFail)
 	for i := range m.w.hosts {
 		if h := &m.w.hosts[i]; h.replica != nil {
 			h.disk.decayed = h.replica.Core().Status().Snapshot
@@ -153,9 +153,9 @@ func (m *rareFaults) leap(v int) {
 	w := m.w
 	nanos := w.source.ChooseLog(m.times, hour, 100*hour)
 	nanos = min(nanos, w.scenario.TickNanos<<29)
-	w.fault(FaultClockLeap)
+	w.fault(scenario.FaultClockLeap)
 	w.mark(check.MarkClockLeap)
-	w.emitFault(v, uint64(FaultClockLeap), 0, 1<<v, nanos,
+	w.emitFault(v, uint64(scenario.FaultClockLeap), 0, 1<<v, nanos,
 		show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 	w.hosts[v].jump(nanos)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // reflexes is the driver of Scenario.Reflexes. scenario.Reflex describes the moments and the reactions, and
@@ -178,42 +179,42 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 	switch l := w.leader(); {
 	case do == plan.ReactFault && len(n.kinds) > 1:
 		n.start(n.kinds[1+w.source.Choose(r.details, len(n.kinds)-1)], h.index)
-	case do == plan.ReactCutOff && has(FaultIsolate):
+	case do == plan.ReactCutOff && has(scenario.FaultIsolate):
 		r.cutOff(h.index, -1)
-	case do == plan.ReactCutHalf && has(FaultIsolate) && h.replica != nil:
+	case do == plan.ReactCutHalf && has(scenario.FaultIsolate) && h.replica != nil:
 		r.cutHalf(h)
 	case do == plan.ReactRival:
 		r.rival(h)
-	case do == plan.ReactFlap && has(FaultIsolate) && l >= 0:
+	case do == plan.ReactFlap && has(scenario.FaultIsolate) && l >= 0:
 		r.flap(l)
 	case do == plan.ReactHandBack && r.requests(plan.OpTransfer) && l >= 0 && r.previous >= 0:
 		r.operator.send(plan.OpTransfer, l, core.Change{}, w.hosts[r.previous].id)
-	case do == plan.ReactStrand && has(FaultIsolate) && l >= 0:
+	case do == plan.ReactStrand && has(scenario.FaultIsolate) && l >= 0:
 		r.strand(l)
-	case do == plan.ReactReconnect && n.partition != 0 && n.faults[n.partition-1].kind != FaultDepose:
+	case do == plan.ReactReconnect && n.partition != 0 && n.faults[n.partition-1].kind != scenario.FaultDepose:
 		n.reconnect()
 	case do == plan.ReactFilter:
 		r.filter(h)
-	case do == plan.ReactEcho && has(FaultStraggle):
+	case do == plan.ReactEcho && has(scenario.FaultStraggle):
 		r.echo(h)
-	case do == plan.ReactStray && has(FaultStraggle) && r.strays != nil:
+	case do == plan.ReactStray && has(scenario.FaultStraggle) && r.strays != nil:
 		r.stray(h, l)
-	case do == plan.ReactWithhold && has(FaultStraggle) && h.replica != nil:
+	case do == plan.ReactWithhold && has(scenario.FaultStraggle) && h.replica != nil:
 		r.withhold(h)
-	case do == plan.ReactPause && has(FaultPause):
+	case do == plan.ReactPause && has(scenario.FaultPause):
 		n.pauseProcess(h.index)
-	case do == plan.ReactHoldSync && has(FaultDiskStall):
+	case do == plan.ReactHoldSync && has(scenario.FaultDiskStall):
 		r.holdSync(h)
-	case do == plan.ReactStallApply && has(FaultApplyStall):
-		n.slow(FaultApplyStall, h.index)
-	case do == plan.ReactCrash && has(FaultCrash):
-		n.kill(FaultCrash, 1<<h.index, downCrash)
-	case do == plan.ReactPowerLoss && has(FaultPowerOne):
-		n.kill(FaultPowerOne, 1<<h.index, downPower)
-	case do == plan.ReactTear && has(FaultPowerOne) && h.replica != nil:
+	case do == plan.ReactStallApply && has(scenario.FaultApplyStall):
+		n.slow(scenario.FaultApplyStall, h.index)
+	case do == plan.ReactCrash && has(scenario.FaultCrash):
+		n.kill(scenario.FaultCrash, 1<<h.index, downCrash)
+	case do == plan.ReactPowerLoss && has(scenario.FaultPowerOne):
+		n.kill(scenario.FaultPowerOne, 1<<h.index, downPower)
+	case do == plan.ReactTear && has(scenario.FaultPowerOne) && h.replica != nil:
 		h.disk.fuse = 1 + w.source.Choose(r.details, 12)
 	case do == plan.ReactDamage:
-		if kind := FaultDiskSector + FaultKind(w.source.Choose(r.details, 3)); has(kind) {
+		if kind := scenario.FaultDiskSector + scenario.FaultKind(w.source.Choose(r.details, 3)); has(kind) {
 			r.rare.corrupt(h.index, kind)
 		}
 	case do == plan.ReactRelapse && h.replica != nil:
@@ -221,19 +222,19 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		if h.replica == nil {
 			w.queue.push(w.now+r.upTo(1), eventStart, uint8(h.index), h.incarnation)
 		}
-	case do == plan.ReactTimeOut && has(FaultClockJump):
+	case do == plan.ReactTimeOut && has(scenario.FaultClockJump):
 		n.jump(h.index, 2*electionNanos(w.scenario))
 	case do == plan.ReactSnapshot && w.scenario.SnapshotBytes != 0 && l >= 0:
 		w.queue.push(w.now, eventSnapshot, uint8(l), w.hosts[l].incarnation)
 	case do == plan.ReactSnapshotAll && w.scenario.SnapshotBytes != 0:
 		r.snapshotAll()
-	case do == plan.ReactOutrun && has(FaultIsolate) && l >= 0:
+	case do == plan.ReactOutrun && has(scenario.FaultIsolate) && l >= 0:
 		r.outrun(h, l)
-	case do == plan.ReactReboot && has(FaultPowerOne) && h.replica != nil:
-		r.reboot(FaultPowerOne, 1<<h.index)
-	case do == plan.ReactLag && has(FaultDiskStall):
+	case do == plan.ReactReboot && has(scenario.FaultPowerOne) && h.replica != nil:
+		r.reboot(scenario.FaultPowerOne, 1<<h.index)
+	case do == plan.ReactLag && has(scenario.FaultDiskStall):
 		r.lag(h, l)
-	case do == plan.ReactFill && has(FaultDiskFull):
+	case do == plan.ReactFill && has(scenario.FaultDiskFull):
 		r.rare.fill(h.index)
 	case do == plan.ReactChurn:
 		r.churn(h)
@@ -315,7 +316,7 @@ func (r *reflexes) rival(h *host) {
 	w := r.w
 	other := (h.index + 1 + w.source.Choose(r.details, max(w.installed-1, 1))) % w.installed
 	r.strike(reactCampaign, &w.hosts[other])
-	if !w.scenario.Faults.Has(FaultDiskStall) || !w.source.Chance(r.details, 1, 2) {
+	if !w.scenario.Faults.Has(scenario.FaultDiskStall) || !w.source.Chance(r.details, 1, 2) {
 		return
 	}
 	for i := range w.installed {
@@ -333,7 +334,7 @@ func (r *reflexes) holdSync(h *host) {
 		return
 	}
 	nanos := 2*electionNanos(w.scenario) + r.upTo(48)
-	r.nemesis.slotFor(FaultDiskStall, h.index, nanos, "until it overwrites something")
+	r.nemesis.slotFor(scenario.FaultDiskStall, h.index, nanos, "until it overwrites something")
 	h.disk.stalledUntil = w.now + nanos
 	r.held[h.index] = heldSync{true, h.role.term + core.Term(w.source.Choose(r.details, 4))}
 	h.replanSync()
@@ -343,9 +344,9 @@ func (r *reflexes) holdSync(h *host) {
 func (r *reflexes) cutPower() {
 	for i := range r.w.hosts {
 		if h := &r.w.hosts[i]; h.disk.lastFiles != nil {
-			r.w.emitFault(i, uint64(FaultPowerOne), 0, 1<<i, 0,
+			r.w.emitFault(i, uint64(scenario.FaultPowerOne), 0, 1<<i, 0,
 				show.Replica(uint64(h.id))+", between operations on two files")
-			r.w.fault(FaultPowerOne)
+			r.w.fault(scenario.FaultPowerOne)
 			h.stop(downPower)
 			r.w.queue.push(r.w.now+r.nemesis.duration(), eventStart, uint8(i), h.incarnation)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // cutOff replaces the current partition with one that separates the replica at position at from the others. It may take
@@ -55,7 +56,7 @@ func (r *reflexes) separate(at int, side uint64) {
 	}
 	n.reconnect()
 	w.partition(m)
-	n.partition = n.slotFor(FaultIsolate, -1, nanos, show.Links(m)) + 1
+	n.partition = n.slotFor(scenario.FaultIsolate, -1, nanos, show.Links(m)) + 1
 	if w.source.Chance(r.details, 1, 4) {
 		return
 	}
@@ -84,7 +85,7 @@ func (r *reflexes) strand(leader int) {
 	r.cutOff(leader, -1)
 	r.request(leader)
 	r.burst(leader)
-	if r.w.scenario.Faults.Has(FaultDiskStall) && r.w.source.Chance(r.details, 1, 2) {
+	if r.w.scenario.Faults.Has(scenario.FaultDiskStall) && r.w.source.Chance(r.details, 1, 2) {
 		r.holdSync(&r.w.hosts[leader])
 	}
 }
@@ -93,9 +94,9 @@ func (r *reflexes) strand(leader int) {
 // election and then keep its entries to itself, or make all votes arrive a term late.
 func (r *reflexes) filter(h *host) {
 	w := r.w
-	kind, rule := FaultLoss, netsim.Rule{Links: netsim.None(len(w.hosts)), Weights: netsim.Weights{OnTime: 1, Lost: 15}}
+	kind, rule := scenario.FaultLoss, netsim.Rule{Links: netsim.None(len(w.hosts)), Weights: netsim.Weights{OnTime: 1, Lost: 15}}
 	if w.source.Chance(r.details, 1, 2) {
-		kind, rule.Weights = FaultReorder, netsim.Weights{OnTime: 1, Reordered: 15}
+		kind, rule.Weights = scenario.FaultReorder, netsim.Weights{OnTime: 1, Reordered: 15}
 		rule.Reorder = min(electionNanos(w.scenario)<<w.source.Choose(r.details, 3), netsim.DelayMax)
 	}
 	if !w.scenario.Faults.Has(kind) {
@@ -186,7 +187,7 @@ func (r *reflexes) repeat(h *host, kept []packet, eighths uint64) {
 		}
 		slot := w.packets.take()
 		w.packets.slots[slot].copyMessage(&kept[n])
-		w.fault(FaultStraggle)
+		w.fault(scenario.FaultStraggle)
 		w.release([]netsim.Released{{
 			Packet:   netsim.Packet{From: netsim.End(kept[n].from), To: netsim.End(h.index), Handle: uint64(slot)},
 			Delivery: netsim.Delivery{At: w.now + r.upTo(eighths)},

@@ -4,6 +4,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // This file has the reactions that consist of several faults and requests in a row.
@@ -30,7 +31,7 @@ func (r *reflexes) outrun(h *host, leader int) {
 
 // reboot cuts the power of the replicas in set, and restarts them so soon that their peers notice no silence, and
 // messages for the old processes reach the new ones.
-func (r *reflexes) reboot(kind FaultKind, set uint64) {
+func (r *reflexes) reboot(kind scenario.FaultKind, set uint64) {
 	w := r.w
 	for i := range w.hosts {
 		if h := &w.hosts[i]; set>>i&1 != 0 && h.replica != nil {
@@ -52,7 +53,7 @@ func (r *reflexes) lag(h *host, leader int) {
 	}
 	r.lagging = h
 	nanos := electionNanos(w.scenario)/2 + r.upTo(16)
-	r.nemesis.slotFor(FaultDiskStall, h.index, nanos, "until the power fails")
+	r.nemesis.slotFor(scenario.FaultDiskStall, h.index, nanos, "until the power fails")
 	h.disk.stalledUntil = max(h.disk.stalledUntil, w.now+nanos+1)
 	h.replanSync()
 	if leader >= 0 {
@@ -73,8 +74,8 @@ func (r *reflexes) blackOut(h *host) {
 	case n == 1:
 		r.strike(plan.ReactTear, h)
 		h.replanSync()
-	case n == 2 && r.w.scenario.Faults.Has(FaultPowerAll):
-		r.reboot(FaultPowerAll, r.w.machines())
+	case n == 2 && r.w.scenario.Faults.Has(scenario.FaultPowerAll):
+		r.reboot(scenario.FaultPowerAll, r.w.machines())
 	default:
 		r.strike(plan.ReactReboot, h)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // eventful returns a short scenario in which replicas reach every moment, and every reaction is possible.
@@ -16,10 +17,10 @@ func eventful() Scenario {
 	s.FaultNanos, s.SnapshotBytes, s.SegmentBytes, s.Limits.TrailingBytes = 3e9, 1<<10, 4<<10, 0
 	s.Limits.ChunkBytes, s.Disk.Slow, s.Disk.SlowFactor = 128, 500, 16
 	s.Traffic.RatePerSecond, s.Traffic.Keys = 40, 4
-	s.Faults = s.Faults.With(FaultIsolate, FaultLoss, FaultReorder, FaultStraggle, FaultDiskStall, FaultApplyStall,
-		FaultCrash, FaultPowerOne, FaultClockJump, FaultDiskSector, FaultDiskSectors, FaultDiskTail, FaultDiskFull,
-		FaultPause)
-	s.Nemesis = NemesisScenario{EveryNanos: 500e6, DurationNanos: 700e6}
+	s.Faults = s.Faults.With(scenario.FaultIsolate, scenario.FaultLoss, scenario.FaultReorder, scenario.FaultStraggle, scenario.FaultDiskStall, scenario.FaultApplyStall,
+		scenario.FaultCrash, scenario.FaultPowerOne, scenario.FaultClockJump, scenario.FaultDiskSector, scenario.FaultDiskSectors, scenario.FaultDiskTail, scenario.FaultDiskFull,
+		scenario.FaultPause)
+	s.Nemesis = scenario.NemesisScenario{EveryNanos: 500e6, DurationNanos: 700e6}
 	s.Strict = true
 	return s
 }
@@ -27,12 +28,12 @@ func eventful() Scenario {
 // Every moment and every reaction changes some run, and correct code survives it.
 func TestReflexes(t *testing.T) {
 	testsize.Slow(t)
-	var all []Reflex
+	var all []scenario.Reflex
 	for _, on := range plan.MomentNames[1:] {
-		all = append(all, Reflex{On: on, Do: "time-out", Percent: 50})
+		all = append(all, scenario.Reflex{On: on, Do: "time-out", Percent: 50})
 	}
 	for _, do := range plan.ReactionNames {
-		all = append(all, Reflex{On: "entries", Do: do, Percent: 10})
+		all = append(all, scenario.Reflex{On: "entries", Do: do, Percent: 10})
 	}
 	var without []uint64 // trace hashes, by seed
 	for _, r := range all {
@@ -42,7 +43,7 @@ func TestReflexes(t *testing.T) {
 				s.Reflexes = nil
 				without = append(without, faultHash(t, seed, &s))
 			}
-			s.Reflexes = []Reflex{r}
+			s.Reflexes = []scenario.Reflex{r}
 			changed = faultHash(t, seed, &s) != without[seed]
 		}
 		if !changed {
@@ -67,7 +68,7 @@ func faultHash(t *testing.T, seed int, s *Scenario) (hash uint64) {
 // The power can fail between two file operations of one call to the log.
 func TestPowerLossBetweenFiles(t *testing.T) {
 	s, torn := eventful(), 0
-	s.Reflexes = []Reflex{{On: "start", Do: "tear", Percent: 100}}
+	s.Reflexes = []scenario.Reflex{{On: "start", Do: "tear", Percent: 100}}
 	r := Run(&Options{Seed: 1, Scenario: &s, Trace: func(e *TraceEvent) {
 		if e.Kind == TraceFault && strings.Contains(e.Detail, "between operations on two files") {
 			torn++

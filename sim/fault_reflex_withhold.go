@@ -5,6 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // withhold holds back some kinds of message from h, and restarts h meanwhile, with corruption if the scenario allows that.
@@ -17,12 +18,12 @@ func (r *reflexes) withhold(h *host) {
 	nanos := electionNanos(w.scenario) + r.upTo(16)
 	x := withheld{kinds: w.source.ChooseRange(r.details, 1, 1<<core.KindTimeoutNow-1) << 1, until: w.now + nanos, boot: h.disk.boot}
 	h.withheld = x
-	w.fault(FaultStraggle)
-	w.emitLasting(lastingFault{kind: FaultStraggle, replica: h.index, what: "some kinds of message from " + show.Replica(uint64(h.id)),
+	w.fault(scenario.FaultStraggle)
+	w.emitLasting(lastingFault{kind: scenario.FaultStraggle, replica: h.index, what: "some kinds of message from " + show.Replica(uint64(h.id)),
 		until: x.until, inEffect: func() bool { return h.withheld == x }}, [2]uint64{x.kinds, nanos})
 
 	restart := plan.ReactReboot
-	if w.scenario.Faults.Has(FaultDiskTail) && w.source.Chance(r.details, 3, 4) {
+	if w.scenario.Faults.Has(scenario.FaultDiskTail) && w.source.Chance(r.details, 3, 4) {
 		restart = plan.ReactRelapse
 	}
 	r.later(r.upTo(6), restart, h.index, 0)

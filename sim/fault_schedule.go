@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // This file executes Scenario.Schedule, the faults and changes that the user has listed. scenario.Step describes them.
@@ -156,16 +157,16 @@ func (d *scheduler) doTo(h *host, a plan.Action, p *Step, target uint64) {
 		h.writes.failing = true
 	case plan.ActDiskSlow:
 		h.disk.slowUntil, h.disk.slowFactor = w.now+p.ForNanos, p.Factor
-		d.publishSlow(h, FaultDiskSlow, p)
+		d.publishSlow(h, scenario.FaultDiskSlow, p)
 	case plan.ActApplySlow:
 		h.applier.slowUntil, h.applier.slowFactor = w.now+p.ForNanos, p.Factor
-		d.publishSlow(h, FaultApplySlow, p)
+		d.publishSlow(h, scenario.FaultApplySlow, p)
 	case plan.ActDiskStall:
 		h.disk.stalledUntil = max(h.disk.stalledUntil, w.now+p.ForNanos)
-		d.publishStall(h, FaultDiskStall, p)
+		d.publishStall(h, scenario.FaultDiskStall, p)
 	case plan.ActApplyStall:
 		h.applier.stalledUntil = max(h.applier.stalledUntil, w.now+p.ForNanos)
-		d.publishStall(h, FaultApplyStall, p)
+		d.publishStall(h, scenario.FaultApplyStall, p)
 	case plan.ActClockRate:
 		if d.rates[h.index] == 0 {
 			d.rates[h.index] = h.clock.Rate
@@ -188,7 +189,7 @@ func (d *scheduler) doTo(h *host, a plan.Action, p *Step, target uint64) {
 }
 
 // publishSlow publishes the fault of a step that has slowed a device of h.
-func (d *scheduler) publishSlow(h *host, kind FaultKind, p *Step) {
+func (d *scheduler) publishSlow(h *host, kind scenario.FaultKind, p *Step) {
 	dev := h.deviceOf(kind)
 	until := dev.slowUntil
 	d.w.publishLasting(lastingFault{kind: kind, replica: h.index, what: fmt.Sprintf("r%d, %d times slower", h.id, p.Factor),
@@ -196,7 +197,7 @@ func (d *scheduler) publishSlow(h *host, kind FaultKind, p *Step) {
 }
 
 // publishStall publishes the fault of a step that has stalled a device of h.
-func (d *scheduler) publishStall(h *host, kind FaultKind, p *Step) {
+func (d *scheduler) publishStall(h *host, kind scenario.FaultKind, p *Step) {
 	w, dev := d.w, h.deviceOf(kind)
 	w.publishLasting(lastingFault{kind: kind, replica: h.index, what: show.Replica(uint64(h.id)),
 		until: w.now + p.ForNanos, inEffect: func() bool { return dev.stalled(w) }}, [2]uint64{0, p.ForNanos})
@@ -204,11 +205,11 @@ func (d *scheduler) publishStall(h *host, kind FaultKind, p *Step) {
 
 // publishRate publishes the fault of a step that has set the rate of the clock of h.
 func (d *scheduler) publishRate(h *host, p *Step) {
-	kind := FaultClockFast
+	kind := scenario.FaultClockFast
 	if p.RatePPM == 0 {
-		kind = FaultClockStop
+		kind = scenario.FaultClockStop
 	} else if p.RatePPM < plan.ClockExact {
-		kind = FaultClockSlow
+		kind = scenario.FaultClockSlow
 	}
 	rate := h.clock.Rate
 	what := fmt.Sprintf("r%d, at %d %%", h.id, p.RatePPM*100/plan.ClockExact)
@@ -252,7 +253,7 @@ func (d *scheduler) link(u *undoing, closed bool) {
 	}
 	m := netsim.FromRows(rows)
 	cut := w.partition(m)
-	w.publishLasting(lastingFault{kind: FaultMatrix, replica: -1, what: show.Links(m), until: never, inEffect: cut},
+	w.publishLasting(lastingFault{kind: scenario.FaultMatrix, replica: -1, what: show.Links(m), until: never, inEffect: cut},
 		[2]uint64{})
 }
 

@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // runScenario runs a scenario given in JSON, and returns its result and trace.
@@ -103,8 +105,8 @@ func TestScheduleAsks(t *testing.T) {
 			{"at_nanos": 11000000000, "do": "campaign", "replicas": ["r3"]},
 			{"at_nanos": 12000000000, "do": "resign", "replicas": ["leader"]}
 		]}`)
-	if r.Faults[FaultDiskFail] != 1 {
-		t.Errorf("%d syncs failed", r.Faults[FaultDiskFail])
+	if r.Faults[scenario.FaultDiskFail] != 1 {
+		t.Errorf("%d syncs failed", r.Faults[scenario.FaultDiskFail])
 	}
 	led := false
 	var last uint64 // voters

@@ -106,13 +106,13 @@ func (s *settings) configure(h *host, incarnation uint32) {
 	h.w.emit(TraceSettings, h.index, uint64(now.ElectionTicks), uint64(now.HeartbeatTicks), flag(now.Everywhere),
 		uint64(now.Limits.Reads))
 	if err := h.replica.Configure(now); err != nil {
-		h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf("it refuses %+v: %v", now, err))
+		h.w.failAt(Safety, h.index, propertySettings, fmt.Sprintf("it refuses %+v: %v", now, err))
 		return
 	}
 	if wrong := now; h.w.source.Choose(s.details, 8) == 1 {
 		wrong.ElectionTicks, wrong.Everywhere = now.ElectionTicks+1, true
 		if h.replica.Configure(wrong) == nil || h.replica.Settings().ElectionTicks != now.ElectionTicks {
-			h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf(
+			h.w.failAt(Safety, h.index, propertySettings, fmt.Sprintf(
 				"it accepts %+v, which not every replica can have received", wrong))
 		}
 	}

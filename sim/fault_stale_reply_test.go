@@ -5,12 +5,13 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // The first ReadIndex request of a process meets the response that was meant for the previous process.
 func TestAnswersToEarlierProcesses(t *testing.T) {
 	s := Plain()
-	s.Faults = s.Faults.With(FaultStraggle)
+	s.Faults = s.Faults.With(scenario.FaultStraggle)
 	s.Nemesis.EveryNanos = 1e12
 	s.Traffic.FollowerReads, s.Traffic.RatePerSecond = 0, 1
 	var boots []uint64 // the boot numbers in the responses

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 
@@ -38,14 +39,14 @@ func versionsOf(m replica.StateMachine) (current, supported uint32) {
 func (r *rollout) begin() {
 	w := r.w
 	if _, ok := w.workload.(workload.Disks); ok {
-		w.misuse(PropertyWorkload, "a workload with Upgrades cannot have Disks; without them, the simulator models the disks")
+		w.misuse(propertyWorkload, "a workload with Upgrades cannot have Disks; without them, the simulator models the disks")
 		return
 	}
 	r.newest, _ = w.workload.Machine().(replica.Versioned)
 	_, r.old = versionsOf(w.upgrades.OldMachine())
 	_, r.new = versionsOf(r.newest)
 	if r.newest == nil || r.new < r.old {
-		w.misuse(PropertyWorkload, fmt.Sprintf("the new build supports version %d, and the old one version %d: the new "+
+		w.misuse(propertyWorkload, fmt.Sprintf("the new build supports version %d, and the old one version %d: the new "+
 			"build must implement replica.Versioned, and support no lower version", r.new, r.old))
 		return
 	}
@@ -136,7 +137,7 @@ func (r *rollout) install(set uint64, old bool) {
 }
 
 func (r *rollout) tell(replica int, what string) {
-	r.w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{uint64(FaultCrash)}, Detail: what})
+	r.w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{uint64(scenario.FaultCrash)}, Detail: what})
 }
 
 // heal implements faultDriver. The cluster must recover with whatever mix of builds it has.

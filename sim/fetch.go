@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -18,37 +19,23 @@ const (
 	fetchFaults
 )
 
-// fetchMarks counts the reads of a run by their result, like check.Marks, which is released API and cannot grow.
-type fetchMarks [fetchMarkCount]uint32
-
-const (
-	fetchedEvicted   = iota // for a peer, after the snapshot
-	fetchedCompacted        // for a peer, from the backlog
-	fetchedOwn              // for the state machine, after a start
-	fetchGivenUp            // there was no space for the backlog
-	fetchFailed             // with fetchError
-	fetchedCorrupt          // with fetchCorrupt, and it was noticed
-	fetchedForeign          // with fetchForeign
-	fetchMarkCount
-)
-
 // fetchMark returns the mark of a read that has been answered.
-func (h *host) fetchMark(f *replica.Fetch, fault fetchFault) int {
+func (h *host) fetchMark(f *replica.Fetch, fault fetchFault) check.Mark {
 	switch {
 	case f.Err != nil && fault == fetchCorrupt:
-		return fetchedCorrupt
+		return check.MarkFetchedCorrupt
 	case f.Err != nil:
-		return fetchFailed
+		return check.MarkFetchFailed
 	case len(f.Entries) == 0:
-		return fetchGivenUp
+		return check.MarkFetchGivenUp
 	case fault == fetchForeign:
-		return fetchedForeign
+		return check.MarkFetchedForeign
 	case f.For == h.id:
-		return fetchedOwn
+		return check.MarkFetchedOwn
 	case f.First <= h.replica.Core().Snapshot().Index:
-		return fetchedCompacted
+		return check.MarkFetchedCompacted
 	}
-	return fetchedEvicted
+	return check.MarkFetchedEvicted
 }
 
 // retain has the replica evict entries. As a server does, it gives up the backlog while snapshots cannot be saved. It
@@ -93,7 +80,7 @@ func (d *disk) appendFetch(h *host, wr *replica.Write) error {
 		return err
 	}
 
-	w.result.fetchMarks[h.fetchMark(f, fault)]++
+	w.mark(h.fetchMark(f, fault))
 	h.monitor.fetched(f, fault != fetchIntact)
 	if fault == fetchForeign {
 		chain := f.PrevDigest

@@ -6,18 +6,20 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // The seeds of a hunt reach each way in which entries are read back.
 func TestRunsReachTheFetchMarks(t *testing.T) {
 	testsize.Slow(t)
-	var seeds fetchMarks
+	const first, last = check.MarkFetchedEvicted, check.MarkFetchedForeign
+	var seeds [last - first + 1]uint32
 	for seed := uint64(1); seed <= 1000 && slices.Contains(seeds[:], 0); seed++ {
 		r := Run(&Options{Seed: seed})
 		if r.Verdict != Passed {
 			t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
 		}
-		for m, n := range r.fetchMarks {
+		for m, n := range r.Marks[first : last+1] {
 			seeds[m] += min(n, 1)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // newTestWorld returns a world as Run builds it, before its first event.
@@ -20,7 +21,7 @@ func newTestWorld(t *testing.T, o *Options) *world {
 // quietWorld returns a fault-free world that has run for a second, and its trace.
 func quietWorld(t *testing.T, seed uint64, change func(*Scenario)) (*world, *[]TraceEvent) {
 	t.Helper()
-	s := Bench()
+	s := scenario.Bench()
 	s.Faults = 0
 	if change != nil {
 		change(&s)
@@ -40,11 +41,11 @@ func quietWorld(t *testing.T, seed uint64, change func(*Scenario)) (*world, *[]T
 
 // calm returns a fault-free scenario in which the operator sends the given kinds of request.
 func calm(kinds ...plan.Request) Scenario {
-	s := Bench()
+	s := scenario.Bench()
 	s.Faults = 0
 	s.FaultNanos = 10e9
 	s.Spares = 6
-	s.Operator = OperatorScenario{EveryNanos: 150e6, Requests: make([]uint32, plan.OpCount), Repeat: 20, Anywhere: 10, Conditional: 30, Retire: 50}
+	s.Operator = scenario.OperatorScenario{EveryNanos: 150e6, Requests: make([]uint32, plan.OpCount), Repeat: 20, Anywhere: 10, Conditional: 30, Retire: 50}
 	for _, k := range kinds {
 		s.Operator.Requests[k] = 4
 	}
@@ -64,7 +65,9 @@ func passes(t *testing.T, s Scenario, want ...check.Mark) (marks check.Marks) {
 		if r.Verdict != Passed {
 			t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
 		}
-		marks.Add(&r.Marks)
+		for m, n := range r.Marks {
+			marks[m] += n
+		}
 	}
 	for _, m := range want {
 		if marks[m] == 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A paused process receives nothing. When it resumes, it first gets all missed ticks in one call, and then everything
@@ -134,13 +135,13 @@ func (r *requests) with(host int) int {
 // first leader stays.
 func TestWithoutFaults(t *testing.T) {
 	for seed := range testsize.Scale[uint64](1, 4, 10) {
-		s := Draw(choice.New(seed), 0)
+		s := scenario.Draw(choice.New(seed), 0)
 		s.Faults = 0
 		s.FaultNanos = min(s.FaultNanos, 5e9)
 		s.LeaveDown, s.LeaveCut, s.Drill, s.Calm = 0, "", "", ""
-		s.Spares, s.Priorities, s.Operator = 0, nil, OperatorScenario{}
+		s.Spares, s.Priorities, s.Operator = 0, nil, scenario.OperatorScenario{}
 		s.Disk.Slow, s.Applier.Slow = 0, 0
-		s.Limits = LimitScenario(core.DefaultLimits())
+		s.Limits = scenario.LimitScenario(core.DefaultLimits())
 		// The heal cuts connections that are slower than it allows.
 		l := &s.Links
 		l.BaseNanosMin = min(l.BaseNanosMin, heartbeatNanos(&s)/8)
@@ -166,7 +167,7 @@ func TestWithoutFaults(t *testing.T) {
 func TestSecondJudgeGivesUp(t *testing.T) {
 	cut := 0
 	for seed := uint64(1); seed <= 40 && (cut == 0 || (testsize.Full() && !testing.Short())); seed++ {
-		if !testsize.Full() && !Draw(choice.New(seed), 0).Small {
+		if !testsize.Full() && !scenario.Draw(choice.New(seed), 0).Small {
 			continue
 		}
 		r := Run(&Options{Seed: seed, searchSteps: 1})

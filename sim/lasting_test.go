@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // openFaults follows the faults of a trace, as a reader would, and compares them with what happens in the run.
@@ -16,10 +17,10 @@ type openFaults struct {
 	seed  uint64
 	at    uint64
 	open  []sim.TraceEvent
-	ended map[sim.FaultKind]int
+	ended map[scenario.FaultKind]int
 }
 
-func kindOf(e *sim.TraceEvent) sim.FaultKind { return sim.FaultKind(e.Field("fault")) }
+func kindOf(e *sim.TraceEvent) scenario.FaultKind { return scenario.FaultKind(e.Field("fault")) }
 
 func (o *openFaults) add(e *sim.TraceEvent) {
 	if e.At < o.at {
@@ -47,16 +48,18 @@ func (o *openFaults) add(e *sim.TraceEvent) {
 	case sim.TraceSend, sim.TraceHeld:
 		o.forbid(e, func(f *sim.TraceEvent) bool { return separates(f, e.Replica+1, int(e.Field("to"))) })
 		o.forbid(e, func(f *sim.TraceEvent) bool {
-			return e.Kind == sim.TraceSend && kindOf(f) == sim.FaultClog &&
+			return e.Kind == sim.TraceSend && kindOf(f) == scenario.FaultClog &&
 				strings.HasPrefix(f.Detail, fmt.Sprintf("r%d to r%d,", e.Replica+1, e.Field("to")))
 		})
 	case sim.TraceLost:
-		isPartition := func(f sim.TraceEvent) bool { return sim.FaultSplit <= kindOf(&f) && kindOf(&f) <= sim.FaultDepose }
+		isPartition := func(f sim.TraceEvent) bool {
+			return scenario.FaultSplit <= kindOf(&f) && kindOf(&f) <= scenario.FaultDepose
+		}
 		if e.Detail == "partition" && !slices.ContainsFunc(o.open, isPartition) {
 			o.t.Fatalf("seed %d: no partition is in effect: %s", o.seed, e.Render())
 		}
 	case sim.TraceDeliver:
-		o.forbid(e, func(f *sim.TraceEvent) bool { return kindOf(f) == sim.FaultPause && f.Replica == e.Replica })
+		o.forbid(e, func(f *sim.TraceEvent) bool { return kindOf(f) == scenario.FaultPause && f.Replica == e.Replica })
 	}
 }
 
@@ -83,7 +86,7 @@ func separates(fault *sim.TraceEvent, a, b int) bool {
 // A fault is in effect from its event to the event of its end, and no longer, however it ends.
 func TestEveryFaultThatEndsSaysSo(t *testing.T) {
 	testsize.Slow(t)
-	ended := map[sim.FaultKind]int{}
+	ended := map[scenario.FaultKind]int{}
 	for seed := uint64(1); seed <= testsize.Pick[uint64](20, 200); seed++ {
 		o := &openFaults{t: t, seed: seed, ended: ended}
 		r := sim.Run(&sim.Options{Seed: seed, Trace: o.add, MaxNanos: 5e9})
@@ -92,7 +95,7 @@ func TestEveryFaultThatEndsSaysSo(t *testing.T) {
 		}
 		o.forbid(&sim.TraceEvent{Replica: -1}, func(f *sim.TraceEvent) bool { return !strings.HasSuffix(f.Detail, "permanently") })
 	}
-	for _, kind := range []sim.FaultKind{sim.FaultIsolate, sim.FaultDiskStall, sim.FaultDiskFull, sim.FaultSaveFail} {
+	for _, kind := range []scenario.FaultKind{scenario.FaultIsolate, scenario.FaultDiskStall, scenario.FaultDiskFull, scenario.FaultSaveFail} {
 		if ended[kind] == 0 {
 			t.Errorf("no fault of the kind %v has ended", kind)
 		}
@@ -112,7 +115,7 @@ func TestScheduledFaultsEnd(t *testing.T) {
 		s.Schedule = append(s.Schedule, step)
 	}
 
-	o := &openFaults{t: t, ended: map[sim.FaultKind]int{}}
+	o := &openFaults{t: t, ended: map[scenario.FaultKind]int{}}
 	r := sim.Run(&sim.Options{Scenario: &s, Trace: func(e *sim.TraceEvent) {
 		o.add(e)
 		if e.Kind == sim.TraceFaultEnd && e.At != 800e6 {

@@ -184,7 +184,7 @@ func TestLayerDoesNotHideAnUntrueAnswer(t *testing.T) {
 	leader.layered().Answer(&replica.Answer{
 		Tag: w.requests.tag(slot), Kind: replica.AnswerRefused, Reason: core.RefusedNotLeader, Leader: leader.id,
 	})
-	if w.failure == nil || w.failure.Property != PropertyOutcome.Name {
-		t.Errorf("the leader says that it does not lead: %+v, want %q", w.failure, PropertyOutcome.Name)
+	if w.failure == nil || w.failure.Property != propertyOutcome.Name {
+		t.Errorf("the leader says that it does not lead: %+v, want %q", w.failure, propertyOutcome.Name)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // These tests measure at what clock drift lease reads fail. In each run the preferred leader has an accurate clock, and
@@ -19,14 +20,14 @@ const leaseBoundPPM = 100_000
 
 // leaseScenario returns the scenario for one drift. Its reads use leases if lease is true, and ReadIndex otherwise.
 func leaseScenario(driftPPM uint64, lease bool) *Scenario {
-	s := Bench()
+	s := scenario.Bench()
 	s.Name = "leases"
 	s.ElectionTicks, s.HeartbeatTicks = 30, 5
 	s.Limits.TrailingBytes = 0
 	l := &s.Links
 	l.BaseNanosMin, l.BaseNanosMax, l.JitterNanos = 200e3, 400e3, 0
 	l.Loss, l.Duplicate, l.Reorder, l.Straggle, l.Corrupt, l.ClientCut, l.ClientDelay = 0, 0, 0, 0, 0, 0, 0
-	s.Disk = DiskScenario{}
+	s.Disk = scenario.DiskScenario{}
 	s.SaveNanos, s.DriftPPM = 0, 0
 	s.Rates = []uint64{1e6, 1e6 + driftPPM, 1e6 + driftPPM}
 	s.Priorities = []uint8{1, 0, 0}
@@ -39,9 +40,9 @@ func leaseScenario(driftPPM uint64, lease bool) *Scenario {
 		t.LeaseReads = 100
 		s.LeaseDriftPPM = leaseBoundPPM
 	}
-	s.Faults = FaultSet(0).With(FaultIsolate)
+	s.Faults = scenario.FaultSet(0).With(scenario.FaultIsolate)
 	s.FaultNanos = 20e9
-	s.Nemesis = NemesisScenario{EveryNanos: 4e9, DurationNanos: 2e9}
+	s.Nemesis = scenario.NemesisScenario{EveryNanos: 4e9, DurationNanos: 2e9}
 	return &s
 }
 

@@ -39,7 +39,7 @@ func (m *tracedMachine) renew() bool {
 	w := m.h.w
 	m.machine, m.applied, m.restored = m.h.newMachine(), core.EntryID{}, 0
 	if m.machine == nil {
-		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Machine returns nil", w.workload))
+		w.misuse(propertyWorkload, fmt.Sprintf("%T.Machine returns nil", w.workload))
 	}
 	return m.machine != nil
 }

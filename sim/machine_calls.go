@@ -65,7 +65,7 @@ func (m entryMachine) ApplyEntries(entries []core.Entry) [][]byte {
 		m.applying(e)
 		own := m.machine.(replica.EntryApplier).ApplyEntries(entries[i : i+1 : i+1])
 		if len(own) != 1 {
-			m.h.w.failAt(Safety, m.h.index, PropertyReplies,
+			m.h.w.failAt(Safety, m.h.index, propertyReplies,
 				fmt.Sprintf("ApplyEntries of %T returned %d replies for one entry", m.machine, len(own)))
 			break
 		}

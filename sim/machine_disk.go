@@ -63,7 +63,7 @@ func (m *tracedMachine) reopen() bool {
 	var options replica.Options
 	options.Resume(p)
 	if !options.Persistent {
-		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Start returns a state machine without a disk", d.Disk))
+		w.misuse(propertyWorkload, fmt.Sprintf("%T.Start returns a state machine without a disk", d.Disk))
 		return false
 	}
 	m.machine, m.applied, m.restored = p, options.Applied, 0

@@ -8,10 +8,8 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -102,28 +100,8 @@ func newJournal() replica.StateMachine {
 	return j
 }
 
-func TestPersistentMachine(t *testing.T) {
-	testsize.Slow(t)
-	for name, w := range map[string]sim.Workload{
-		"on its own disk": journalWorkload{counterWorkload{newJournal}, noBug}, "on the model": counterWorkload{newJournal},
-	} {
-		var marks check.Marks
-		wanted := []check.Mark{check.MarkStateKept, check.MarkStateAhead, check.MarkSnapshotInstalled}
-		missing := func() bool { return marks[wanted[0]] == 0 || marks[wanted[1]] == 0 || marks[wanted[2]] == 0 }
-		for seed := uint64(1); seed <= testsize.Pick[uint64](4, 60) || missing(); seed++ {
-			r := sim.Run(&sim.Options{Seed: seed, Focus: "snapshots", Workload: func() sim.Workload { return w }})
-			if r.Verdict != sim.Passed || seed == 200 {
-				t.Fatalf("%s, seed %d: %v: %+v", name, seed, r.Verdict, r.Failure)
-			}
-			for _, m := range wanted {
-				marks[m] += r.Marks[m]
-			}
-		}
-	}
-}
-
 func TestMistakesOnTheStateMachinesDiskAreFound(t *testing.T) {
-	for bug, want := range map[diskBug]check.Property{neverSyncs: sim.PropertyDurableState, commitsOldState: check.PropertySameState} {
+	for bug, want := range map[diskBug]string{neverSyncs: sim.PropertyDurableState.Name, commitsOldState: "Same State"} {
 		for seed := uint64(1); ; seed++ {
 			r := sim.Run(&sim.Options{Seed: seed, Focus: "snapshots", Workload: func() sim.Workload {
 				return journalWorkload{counterWorkload{newJournal}, bug}
@@ -131,8 +109,8 @@ func TestMistakesOnTheStateMachinesDiskAreFound(t *testing.T) {
 			if r.Verdict == sim.Passed && seed < 50 {
 				continue
 			}
-			if r.Failure == nil || r.Failure.Property != want.Name {
-				t.Errorf("bug %d, seed %d: %+v, want a violation of %s", bug, seed, r.Failure, want.Name)
+			if r.Failure == nil || r.Failure.Property != want {
+				t.Errorf("bug %d, seed %d: %+v, want a violation of %s", bug, seed, r.Failure, want)
 			}
 			break
 		}

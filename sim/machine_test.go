@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Replicas restart from snapshots without bytes, and send them to others.
 func TestStateElsewhere(t *testing.T) {
-	s := Bench()
+	s := scenario.Bench()
 	s.StateElsewhere, s.SnapshotBytes, s.Limits.TrailingBytes, s.FaultNanos = true, 4<<10, 0, 5e9
 	passes(t, s, check.MarkSnapshotTaken, check.MarkSnapshotInstalled)
 	s.HugeBytes = hugeBytes
@@ -17,7 +18,7 @@ func TestStateElsewhere(t *testing.T) {
 
 func TestCompressedTransfers(t *testing.T) {
 	for _, chunk := range []uint32{100_000, 256 << 10} {
-		s := Bench()
+		s := scenario.Bench()
 		s.Compressed, s.HugeBytes, s.Limits.ChunkBytes = true, 300_000, chunk
 		s.SnapshotBytes, s.Limits.TrailingBytes, s.FaultNanos = 4<<10, 0, 5e9
 

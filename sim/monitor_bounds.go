@@ -77,7 +77,7 @@ func (mon *replicaMonitor) checkAppendSent(m *core.Message) {
 	limits := mon.replica.Core().Settings().Limits
 	tooLarge := before >= limits.InflightBytes || (len(a.Entries) > 1 && f.bytes > limits.InflightBytes)
 	if tooLarge || uint64(len(f.appends)) > uint64(limits.InflightMessages) {
-		mon.fail(PropertyBounds, "it has %d appends of %d bytes in flight to replica %d; the limits are %d and %d",
+		mon.fail(propertyBounds, "it has %d appends of %d bytes in flight to replica %d; the limits are %d and %d",
 			len(f.appends), f.bytes, m.To, limits.InflightMessages, limits.InflightBytes)
 	}
 }
@@ -87,7 +87,7 @@ func (mon *replicaMonitor) checkAppendSent(m *core.Message) {
 func (mon *replicaMonitor) checkBatch(entries []core.Entry) {
 	bytes, limit := entriesBytes(entries), mon.replica.Core().Settings().Limits.ApplyBytes
 	if len(entries) > 1 && bytes > limit {
-		mon.fail(PropertyBounds, "it applies %d entries of %d bytes in one batch; the limit is %d", len(entries), bytes, limit)
+		mon.fail(propertyBounds, "it applies %d entries of %d bytes in one batch; the limit is %d", len(entries), bytes, limit)
 	}
 
 	period := mon.w.scenario.Host.CheckpointTicks
@@ -97,7 +97,7 @@ func (mon *replicaMonitor) checkBatch(entries []core.Entry) {
 // checkBatchSplit is called at the end of a turn.
 func (mon *replicaMonitor) checkBatchSplit() {
 	if mon.unsplit {
-		mon.fail(PropertyBounds, "its last batch reaches into a new period of %d ticks, and is not split there",
+		mon.fail(propertyBounds, "its last batch reaches into a new period of %d ticks, and is not split there",
 			mon.w.scenario.Host.CheckpointTicks)
 	}
 }
@@ -106,10 +106,10 @@ func (mon *replicaMonitor) checkBatchSplit() {
 func (mon *replicaMonitor) checkRetained(wr *replica.Write) {
 	s := &mon.retention
 	if wr.KeepBytes > s.BacklogBytes {
-		mon.fail(PropertyBounds, "it lets its backlog take %d bytes; the limit is %d", wr.KeepBytes, s.BacklogBytes)
+		mon.fail(propertyBounds, "it lets its backlog take %d bytes; the limit is %d", wr.KeepBytes, s.BacklogBytes)
 	}
 	if f := wr.Fetch; f != nil && s.MemoryBytes != 0 && f.BytesMax > s.MemoryBytes/4 {
-		mon.fail(PropertyBounds, "it reads %d bytes of entries at once; the limit is a quarter of %d", f.BytesMax, s.MemoryBytes)
+		mon.fail(propertyBounds, "it reads %d bytes of entries at once; the limit is a quarter of %d", f.BytesMax, s.MemoryBytes)
 	}
 }
 
@@ -119,9 +119,9 @@ func (mon *replicaMonitor) checkReadAdmitted(limits *core.Limits, queryBytes uin
 	large := queryBytes > limits.EntryBytes
 	switch got := mon.refusal.reason; {
 	case got == core.RefusedTooLarge && !large:
-		mon.fail(PropertyRoom, "a query of %d bytes was refused as too large; the limit is %d", queryBytes, limits.EntryBytes)
+		mon.fail(propertyRoom, "a query of %d bytes was refused as too large; the limit is %d", queryBytes, limits.EntryBytes)
 	case got == core.RefusedNone && (large || uint64(waiting) > uint64(limits.Reads)):
-		mon.fail(PropertyBounds, "it has accepted a query of %d bytes as read number %d; its limits are %+v",
+		mon.fail(propertyBounds, "it has accepted a query of %d bytes as read number %d; its limits are %+v",
 			queryBytes, waiting, *limits)
 	}
 }

@@ -63,7 +63,7 @@ func TestBounds(t *testing.T) {
 				t.Fatalf("at the limit: %+v", *w.failure)
 			}
 			c.beyond(mon)
-			if w.failure == nil || w.failure.Property != PropertyBounds.Name {
+			if w.failure == nil || w.failure.Property != propertyBounds.Name {
 				t.Errorf("beyond the limit: %+v", w.failure)
 			}
 		})

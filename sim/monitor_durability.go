@@ -14,14 +14,14 @@ import (
 func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
 	held := mon.disk.memory.Durable()
 	if hard.Commit > max(held.Last.Index, held.Snapshot.Index) {
-		mon.fail(PropertyTrueDurability, "it writes the commit index %d, but its durable log ends in %v", hard.Commit, held.Last)
+		mon.fail(propertyTrueDurability, "it writes the commit index %d, but its durable log ends in %v", hard.Commit, held.Last)
 	}
 
 	lost := held.HardState.Missing
 	if mon.replica != nil && mon.replica.Core().Status().Lost {
 		// A restart must not let it vote, whatever it was missing before.
 		if hard.Missing.Term != core.TermUnknown {
-			mon.fail(PropertyTrueDurability, "it knows that its disk was lost, but writes that it misses the entries up to %v", hard.Missing)
+			mon.fail(propertyTrueDurability, "it knows that its disk was lost, but writes that it misses the entries up to %v", hard.Missing)
 		}
 		return
 	}
@@ -37,7 +37,7 @@ func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
 		}
 	}
 	if !spec.UpToDate(held.Last, lost) && !spec.UpToDate(held.Snapshot.EntryID, lost) {
-		mon.fail(PropertyTrueDurability,
+		mon.fail(propertyTrueDurability,
 			"it writes that the entries up to %v are no longer missing, but its durable log ends in %v", lost, held.Last)
 	}
 }
@@ -47,10 +47,10 @@ func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
 func (mon *replicaMonitor) checkLossBelieved(m *core.Message) {
 	p := mon.peer(m.From)
 	if p.MissingBoot > m.Boot {
-		mon.fail(PropertyTrueDurability, "it takes %v from boot %d of replica %d for a report of boot %d", m, m.Boot, m.From, p.MissingBoot)
+		mon.fail(propertyTrueDurability, "it takes %v from boot %d of replica %d for a report of boot %d", m, m.Boot, m.From, p.MissingBoot)
 	}
 	if p.Match > m.AppendEntriesResponse.Match {
-		mon.fail(PropertyTrueDurability, "it has got %v from replica %d, and still takes its log to be durable up to %d",
+		mon.fail(propertyTrueDurability, "it has got %v from replica %d, and still takes its log to be durable up to %d",
 			m, m.From, p.Match)
 	}
 }
@@ -64,14 +64,14 @@ func (mon *replicaMonitor) checkDurable() {
 	st, held := raft.Status(), disk.Durable()
 	if hard := held.HardState; st.DurableTerm > hard.Term ||
 		(st.DurableTerm == hard.Term && st.DurableVote != 0 && st.DurableVote != hard.Vote) {
-		mon.fail(PropertyTrueDurability,
+		mon.fail(propertyTrueDurability,
 			"it takes term %d and vote %d to be durable, but its disk has term %d and vote %d",
 			st.DurableTerm, st.DurableVote, hard.Term, hard.Vote)
 	}
 	term, want, inLog := raft.Position(st.Persisted)
 	if _, got, onDisk := disk.DurableEntry(st.Persisted); inLog && st.Persisted > held.Snapshot.Index &&
 		(!onDisk || got != want) {
-		mon.fail(PropertyTrueDurability, "it takes its log to be durable up to entry %d@%d, which is not on its disk",
+		mon.fail(propertyTrueDurability, "it takes its log to be durable up to entry %d@%d, which is not on its disk",
 			st.Persisted, term)
 	}
 }

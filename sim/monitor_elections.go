@@ -104,10 +104,10 @@ func (mon *replicaMonitor) checkBallot(m *core.Message, before *core.SoftState) 
 	c, now := mon.replica.Core().Configuration(), mon.replica.Core().SoftState().Role
 	switch won := t.won(&c, mon.id); {
 	case now == core.RoleFollower && !t.lost(&c):
-		mon.fail(PropertyElectionProgress, "it was a %v for term %d and gives up, but only %s rejected it, of %s",
+		mon.fail(propertyElectionProgress, "it was a %v for term %d and gives up, but only %s rejected it, of %s",
 			before.Role, term, setText(t.no), votersText(&c))
 	case won && before.Role == core.RoleCandidate && now == core.RoleCandidate:
-		mon.fail(PropertyElectionProgress, "it has its own vote and those of %s in term %d, of %s, but does not lead",
+		mon.fail(propertyElectionProgress, "it has its own vote and those of %s in term %d, of %s, but does not lead",
 			setText(t.yes), term, votersText(&c))
 	case before.Role == core.RolePreCandidate && now == core.RoleCandidate:
 		mon.checkPreVoteWon(&c)
@@ -150,7 +150,7 @@ func (mon *replicaMonitor) checkElectionTimer(diskWasIdle bool) {
 	}
 	if st := raft.Status(); !mon.resigned && !st.Lost && st.Missing == (core.EntryID{}) &&
 		mon.w.checker.Standings()[mon.index].MayCampaign {
-		mon.fail(PropertyElectionProgress,
+		mon.fail(propertyElectionProgress,
 			"it may campaign, and has neither heard from a leader nor voted for %d ticks, but asks for no pre-votes; its election timeout is %d to %d ticks",
 			now-e.quietSince, timeout, 2*timeout)
 	}
@@ -167,7 +167,7 @@ func (mon *replicaMonitor) checkElectionTurn(now role) {
 	if t := &e.pre; t.open && t.term == now.term+1 {
 		c := mon.replica.Core().Configuration()
 		if missed := (bitsOf(c.Voters) | bitsOf(c.Outgoing)) &^ t.asked &^ bitOf(mon.id); missed != 0 {
-			mon.fail(PropertyElectionProgress, "it has begun a round of pre-votes without asking %s, of %s",
+			mon.fail(propertyElectionProgress, "it has begun a round of pre-votes without asking %s, of %s",
 				setText(missed), votersText(&c))
 		}
 	}
@@ -181,7 +181,7 @@ func (mon *replicaMonitor) checkElectionTurn(now role) {
 	case e.heldAtMost >= heldSafely:
 		mon.w.excuse(exempt.ManyHeldResponses) // the replica may have dropped the response
 	default:
-		mon.fail(PropertyElectionProgress, "all its writes are durable, but it has not answered the vote request of %s",
+		mon.fail(propertyElectionProgress, "all its writes are durable, but it has not answered the vote request of %s",
 			setText(e.unanswered))
 	}
 	e.unanswered, e.heldAtMost, e.voteWaits = 0, 0, false

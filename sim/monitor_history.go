@@ -80,7 +80,7 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 		return
 	}
 	if p == nil {
-		cm.failAt(Safety, h.index, PropertyRequested, fmt.Sprintf(
+		cm.failAt(Safety, h.index, propertyRequested, fmt.Sprintf(
 			"entry %v, %s, was applied, but no client asked for it", e.EntryID, cm.describe(e.Data, nil)))
 		return
 	}
@@ -98,7 +98,7 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 	}
 	cm.history.Wrote(op, uint64(e.Index))
 	if again := cm.history.Op(op).Again; again != 0 {
-		cm.failAt(Safety, h.index, PropertyAppliedOnce, cm.twiceText(op, again))
+		cm.failAt(Safety, h.index, propertyAppliedOnce, cm.twiceText(op, again))
 	}
 }
 
@@ -118,7 +118,7 @@ func (cm *clusterMonitor) checkHistory() {
 	}
 	switch {
 	case err != nil:
-		cm.fail(Panic, PropertyModel, err.Error())
+		cm.fail(Panic, propertyModel, err.Error())
 	case r.Verdict == linearizability.Illegal:
 		cm.fail(Linearizability, PropertyLinearizability, r.Violation.Text+cm.originText(&r.Violation))
 		cm.failure.From, cm.failure.To = cm.timeSpan(&r.Violation)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 
 // invariants holds the workload's invariants, and the View that is reused for them.
@@ -23,11 +24,11 @@ func (cm *clusterMonitor) newInvariants() {
 	for i := range all {
 		switch name := all[i].Name; {
 		case name == "":
-			cm.misuse(PropertyWorkload, fmt.Sprintf("invariant %d of %T has no name", i, cm.workload))
+			cm.misuse(propertyWorkload, fmt.Sprintf("invariant %d of %T has no name", i, cm.workload))
 		case names[name]:
-			cm.misuse(PropertyWorkload, fmt.Sprintf("two invariants of %T are called %q", cm.workload, name))
+			cm.misuse(propertyWorkload, fmt.Sprintf("two invariants of %T are called %q", cm.workload, name))
 		case all[i].Check == nil:
-			cm.misuse(PropertyWorkload, fmt.Sprintf("invariant %q of %T has no Check function", name, cm.workload))
+			cm.misuse(propertyWorkload, fmt.Sprintf("invariant %q of %T has no Check function", name, cm.workload))
 		default:
 			names[name] = true
 		}
@@ -45,7 +46,7 @@ func (cm *clusterMonitor) checkInvariants(end bool) {
 	n.view.Replicas = n.view.Replicas[:0]
 	for i := range cm.installed {
 		h := &cm.hosts[i]
-		o := Observed{ID: h.id, Up: h.replica != nil}
+		o := workload.Observed{ID: h.id, Up: h.replica != nil}
 		if o.Up {
 			o.Role, o.Term = h.role.role, h.role.term
 			o.Applied, o.Machine = h.machine.applied.Index, h.machine.machine

@@ -95,7 +95,7 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 		return
 	}
 	since := cm.now - cm.recovery.HealedAt
-	cm.failAt(Liveness, h.index, PropertyLeaderKept, fmt.Sprintf(
+	cm.failAt(Liveness, h.index, propertyLeaderKept, fmt.Sprintf(
 		"the leader stopped leading %d.%03d s after the faults ended, although all replicas followed it and nothing was wrong",
 		since/1e9, since/1e6%1e3))
 }
@@ -103,7 +103,7 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 // noteStalledDisk records that h has reported its disk as stalled.
 func (cm *clusterMonitor) noteStalledDisk(h *host) {
 	if o := &cm.steady; o.settled && h.index == o.leader {
-		cm.failAt(Liveness, h.index, PropertyLeaderKept,
+		cm.failAt(Liveness, h.index, propertyLeaderKept,
 			"the leader took its slow disk for a stalled one, and transfers leadership")
 	}
 }

@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // healedWorld returns a healed cluster of three, and its settled leader.
 func healedWorld(t *testing.T) (*world, *host) {
 	t.Helper()
-	s := Bench()
+	s := scenario.Bench()
 	s.Faults, s.FaultNanos, s.Links.BytesPerSecond = 0, 1e9, 0
 	o := &Options{Seed: 1, Scenario: &s}
 	w := newTestWorld(t, o)
@@ -50,7 +51,7 @@ func TestOfficeIsKept(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w, l := healedWorld(t)
 			tt.do(w, l)
-			if got := w.failure != nil && w.failure.Property == PropertyLeaderKept.Name; got != tt.wrong {
+			if got := w.failure != nil && w.failure.Property == propertyLeaderKept.Name; got != tt.wrong {
 				t.Errorf("a violation: %v, want %v; %+v", got, tt.wrong, w.failure)
 			}
 		})
@@ -82,10 +83,10 @@ func TestOfficeIsNotDemanded(t *testing.T) {
 func TestOfficeIsKeptWithASlowDisk(t *testing.T) {
 	for name, priorities := range map[string][]uint8{"of the leader": {0, 3}, "of the follower": {3, 0}} {
 		t.Run(name, func(t *testing.T) {
-			s := Bench()
+			s := scenario.Bench()
 			s.Faults, s.FaultNanos, s.Links.BytesPerSecond, s.Traffic.RatePerSecond = 0, 5e9, 0, 2
 			s.Replicas, s.Priorities = 2, priorities
-			s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
+			s.SlowDisk = scenario.SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
 			w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
 			w.startHosts()
 			w.runUntil(s.FaultNanos)

@@ -46,7 +46,7 @@ func (mon *replicaMonitor) checkProposed(before *usage, command []byte) {
 	switch got := mon.refusal.reason; {
 	case got == core.RefusedTooLarge && !large, got == core.RefusedUnappliedFull && !full, got == core.RefusedNone &&
 		(large || full):
-		mon.fail(PropertyRoom, "a command of %d bytes was answered: %v; %d bytes were waiting, and its limits are %+v",
+		mon.fail(propertyRoom, "a command of %d bytes was answered: %v; %d bytes were waiting, and its limits are %+v",
 			len(command), got, before.unapplied, *l)
 	}
 }
@@ -63,7 +63,7 @@ func (mon *replicaMonitor) checkRead(before *usage, query []byte) {
 		}
 	}
 	if l := &before.limits; before.reads == 0 || (before.reads < int(l.Reads) && bytes <= l.UnappliedBytes) {
-		mon.fail(PropertyRoom,
+		mon.fail(propertyRoom,
 			"a query of %d bytes was refused as one too many, but only %d others were waiting, of %d bytes; its limits are %+v",
 			len(query), before.reads, bytes-uint64(len(query)), before.limits)
 	}

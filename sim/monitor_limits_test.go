@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Refusals and acceptances are checked against the replica's limits.
@@ -26,7 +27,7 @@ func TestRoom(t *testing.T) {
 		{99, size, 0, core.RefusedNone, true},
 		{99, size, 0, core.RefusedNotLeader, false},
 	} {
-		s := Bench()
+		s := scenario.Bench()
 		h := &newTestWorld(t, &Options{Seed: 1, Scenario: &s}).hosts[0]
 		h.checks().refusal.reason = c.reason
 		h.checks().checkProposed(&usage{limits: core.Limits{EntryBytes: c.entry, UnappliedBytes: c.unapplied}, unapplied: c.waiting}, command)

@@ -44,7 +44,7 @@ func (cm *clusterMonitor) checkLogTime(h *host, e *core.Entry, allowed uint64) {
 	l, tick := &cm.logTime, cm.scenario.TickNanos
 	now := cm.logTimeBound()
 	if early := int64(e.Time*tick) - int64(now); l.known && early > l.least+int64(tick) {
-		cm.failAt(Safety, h.index, PropertyLogTime, fmt.Sprintf(
+		cm.failAt(Safety, h.index, propertyLogTime, fmt.Sprintf(
 			"entry %v has log time %d, which is %d ticks more than any clock has gone since an earlier entry was proposed",
 			e.EntryID, e.Time, (early-l.least)/int64(tick)))
 	}

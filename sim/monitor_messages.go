@@ -29,7 +29,7 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	case mustSettleRead:
 		mon.readSteps.checkResponse(m, unconfirmedReads)
 	case unapplied > 0 && r.UnappliedBytes() > unapplied:
-		mon.fail(PropertyRoom,
+		mon.fail(propertyRoom,
 			"its state machine is busy, and after %v it holds %d bytes that are not applied; want at most %d",
 			m, r.UnappliedBytes(), unapplied)
 	case m.Kind == core.KindAppendEntriesResponse && m.AppendEntriesResponse.Reject:
@@ -70,7 +70,7 @@ func (mon *replicaMonitor) checkProbes(m *core.Message) {
 	r.Peers(func(p *core.Progress) {
 		if p.ID == m.From && s.Term == m.Term && p.Boot == m.Boot && p.State == core.ProgressProbe && !p.ProbeSent &&
 			!p.Lost && p.Next >= s.First {
-			mon.fail(PropertyPromises, "it has got %v from replica %d, and sends no probe", m, m.From)
+			mon.fail(propertyPromises, "it has got %v from replica %d, and sends no probe", m, m.From)
 		}
 	})
 }

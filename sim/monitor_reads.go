@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// This file checks PropertyReadsRefused. A read that a replica cannot serve must be refused in time, so that its client can
+// This file checks propertyReadsRefused. A read that a replica cannot serve must be refused in time, so that its client can
 // try another replica. Clients have their own timeouts, so their history would not reveal a read that waits forever.
 //
 // A read passes through three stages (dissertation §6.4). T is the minimum election timeout.
@@ -158,6 +158,6 @@ func (rc *readWaitCheck) checkConfirmedWait(status *core.Status) {
 		h.w.excuse(exempt.ReadBehindFitMachine)
 		return
 	}
-	h.fail(PropertyReadsRefused,
+	h.fail(propertyReadsRefused,
 		"a read has waited for the state machine for %d ticks, and the election timeout is %d", waited, timeout)
 }

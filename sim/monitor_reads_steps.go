@@ -10,7 +10,7 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //	checkOverlap    After OverlapReads, no read waits for a round or a request to begin, and none has been answered.
 //
 // If a replica omits either, a retransmission or the next round hides that, and reads are merely slower. Both rules belong to
-// PropertyPromises.
+// propertyPromises.
 //
 // For example, a follower has sent request 7 for one read, and two more reads have arrived since. The response to request 7
 // must leave at most two reads unconfirmed. If the host calls OverlapReads before that, the follower must send request 8 for
@@ -65,7 +65,7 @@ func (sc *readStepCheck) mustSettle(m *core.Message, s *core.Status) bool {
 // number of its unconfirmed reads before that.
 func (sc *readStepCheck) checkResponse(m *core.Message, unconfirmedBefore int) {
 	if sc.host.replica.Core().Status().ReadsWaiting >= unconfirmedBefore {
-		sc.host.fail(PropertyPromises,
+		sc.host.fail(propertyPromises,
 			"it has got %v for its latest request, and all its %d reads still wait for the leader", m, unconfirmedBefore)
 	}
 }
@@ -79,6 +79,6 @@ func (sc *readStepCheck) checkOverlap(gaveResults bool) {
 	readsLeftOut := h.replica.Core().CanOverlapReads()
 	answeredEarly := gaveResults && h.layer == nil // a user's layer may pass on earlier results at any time
 	if readsLeftOut || answeredEarly {
-		h.fail(PropertyPromises, "after OverlapReads it must begin a round or request for all waiting reads, and answer none")
+		h.fail(propertyPromises, "after OverlapReads it must begin a round or request for all waiting reads, and answer none")
 	}
 }

@@ -26,7 +26,7 @@ func TestReadsAreRefusedInTime(t *testing.T) {
 		}
 		h.checks().readWaits.leaderWait.since -= earlier
 		w.runUntil(w.now + 3*electionNanos(w.scenario))
-		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || (!late && h.checks().readWaits.pending != 0) {
+		if late := w.failure != nil && w.failure.Property == propertyReadsRefused.Name; late != (earlier > 0) || (!late && h.checks().readWaits.pending != 0) {
 			t.Errorf("asked %d ticks earlier: %d reads wait, and %+v", earlier, h.checks().readWaits.pending, w.failure)
 		}
 	}

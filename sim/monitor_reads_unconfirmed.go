@@ -4,7 +4,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// This file checks the part of PropertyReadsRefused that concerns a follower's unconfirmed reads; see monitor_reads.go.
+// This file checks the part of propertyReadsRefused that concerns a follower's unconfirmed reads; see monitor_reads.go.
 //
 // A follower asks the leader for a read index with a ReadIndex request, which serves all the reads that it has by then. A read
 // that arrives later waits for the next request, which normally follows the response. But the host may call OverlapReads, which
@@ -75,7 +75,7 @@ func (rc *readWaitCheck) checkLeaderWait(status *core.Status) {
 	timeout := uint64(max(h.configured.own.election, h.configured.agreed.election))
 	waited := h.clock.Delivered - rc.leaderWait.since
 	if status.Role == core.RoleFollower && waited >= readTimeouts*timeout {
-		h.fail(PropertyReadsRefused,
+		h.fail(propertyReadsRefused,
 			"a read has waited for the leader for %d ticks, and the election timeout is %d", waited, timeout)
 	}
 }

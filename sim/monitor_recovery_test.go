@@ -11,7 +11,7 @@ import (
 // slowReplay returns a scenario in which replica 3 restarts with a long log, and reads it back one entry at a time from a
 // slow disk.
 func slowReplay() Scenario {
-	s := Bench()
+	s := scenario.Bench()
 	s.Faults = 0
 	s.FaultNanos = 3e9
 	s.SnapshotBytes = 1 << 30

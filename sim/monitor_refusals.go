@@ -55,7 +55,7 @@ func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 		wrong = "it says that it campaigns, but it follows"
 	}
 	if wrong != "" {
-		mon.fail(PropertyOutcome, "it answers (%v): %s", a.Kind, wrong)
+		mon.fail(propertyOutcome, "it answers (%v): %s", a.Kind, wrong)
 	}
 }
 
@@ -214,17 +214,17 @@ func learns(c *core.Configuration, id core.ReplicaID) bool {
 func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) {
 	mon.cluster.drilled.answer = replica.Answer{Kind: a.Kind, Index: a.Index, Reason: a.Reason}
 	if q.late && (a.Kind != replica.AnswerRefused || a.Reason != core.RefusedHalted) {
-		mon.fail(PropertyHalted, "it answers a request that came later: %v, %v", a.Kind, a.Reason)
+		mon.fail(propertyHalted, "it answers a request that came later: %v, %v", a.Kind, a.Reason)
 	}
 	switch done := a.Kind == replica.AnswerApplied; {
 	case q.kind == plan.OpTransfer && done && (a.Leader == 0 || (q.target != 0 && a.Leader != q.target)):
-		mon.fail(PropertyTransferAnswered,
+		mon.fail(propertyTransferAnswered,
 			"a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)",
 			q.target, a.Leader)
 	case q.kind == plan.OpTransfer && done:
 		mon.w.checker.OnTransferred(mon.index, a.Leader, q.term)
 	case q.kind == plan.OpTransfer && a.Kind == replica.AnswerUnknown:
-		mon.fail(PropertyTransferAnswered, "a transfer was answered with an unknown outcome")
+		mon.fail(propertyTransferAnswered, "a transfer was answered with an unknown outcome")
 	case q.kind == plan.OpResign && done:
 		mon.w.checker.OnResigned(mon.index)
 		if q.led && a.Leader != 0 {
@@ -233,6 +233,6 @@ func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) 
 	case q.kind == plan.OpBarrier && done:
 		mon.cluster.drilled.passed = true
 	case q.kind == plan.OpInvalid && a.Kind != replica.AnswerRefused:
-		mon.fail(PropertyRefusal, "an invalid change was not refused, but answered: %v", a.Kind)
+		mon.fail(propertyRefusal, "an invalid change was not refused, but answered: %v", a.Kind)
 	}
 }

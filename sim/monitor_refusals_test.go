@@ -24,13 +24,13 @@ func TestUntrueAnswers(t *testing.T) {
 		property check.Property
 		do       func(*host)
 	}{
-		{"another leader", PropertyOutcome, refuse(core.RefusedReadsFull, leader%3+1)},
-		{"the leader does not lead", PropertyOutcome, refuse(core.RefusedNotLeader, leader)},
-		{"nobody to transfer to", PropertyOutcome, refuse(core.RefusedNoTarget, leader)},
-		{"no member to remove", PropertyOutcome, refuse(core.RefusedNoMember, leader)},
-		{"a reason that is never one for a command", PropertyOutcome, refuse(core.RefusedLeaderHeard, leader)},
-		{"a halt that has not happened", PropertyOutcome, refuse(core.RefusedHalted, leader)},
-		{"a read, because the leader does not lead", PropertyOutcome, func(h *host) {
+		{"another leader", propertyOutcome, refuse(core.RefusedReadsFull, leader%3+1)},
+		{"the leader does not lead", propertyOutcome, refuse(core.RefusedNotLeader, leader)},
+		{"nobody to transfer to", propertyOutcome, refuse(core.RefusedNoTarget, leader)},
+		{"no member to remove", propertyOutcome, refuse(core.RefusedNoMember, leader)},
+		{"a reason that is never one for a command", propertyOutcome, refuse(core.RefusedLeaderHeard, leader)},
+		{"a halt that has not happened", propertyOutcome, refuse(core.RefusedHalted, leader)},
+		{"a read, because the leader does not lead", propertyOutcome, func(h *host) {
 			a := replica.Answer{Kind: replica.AnswerRefused, Reason: core.RefusedNotLeader, Leader: leader}
 			h.checks().checkOutcome(&request{read: true}, &a)
 		}},

@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
-// This file checks that a leader steps down only for a cause (PropertyLeaderKept), in a Strict scenario. A needless step-down
+// This file checks that a leader steps down only for a cause (propertyLeaderKept), in a Strict scenario. A needless step-down
 // costs an election, after which the cluster works again, so no other check would notice it during faults.
 //
 // These are the only permitted causes. T is the shortest minimum election timeout of the run.
@@ -123,7 +123,7 @@ func (sc *stepDownCheck) checkCause(s *core.SoftState) {
 		return
 	}
 
-	h.fail(PropertyLeaderKept,
+	h.fail(propertyLeaderKept,
 		"it stops leading term %d, although a quorum of %s has responded within its election timeout", s.Term, votersText(&c))
 }
 

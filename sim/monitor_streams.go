@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
-// This file checks when a leader begins and ends its snapshot transfers (PropertySnapshotProgress). Here a transfer is always
+// This file checks when a leader begins and ends its snapshot transfers (propertySnapshotProgress). Here a transfer is always
 // that of a snapshot, and the leader's record of one is Progress.Stream. monitor_streams_chunks.go checks the sender in between,
 // and monitor_streams_incoming.go the receiver. All three apply if Scenario.Strict is set, as it is in every drawn scenario.
 //
@@ -21,7 +21,7 @@ import (
 //	checkEndHasCause       A transfer ends, or changes to another snapshot, only for a cause.
 //	checkSilentPeerFreed   A transfer ends once its peer has been silent for 2 T, so that a dead peer pins no snapshot.
 //	checkReplacementBegun  A leader that cannot read its snapshot appends the entry that it needs to take another.
-//	checkSnapshotNeeded    Once all faults are over, no snapshot is sent to a peer that entries would serve (PropertyCalm).
+//	checkSnapshotNeeded    Once all faults are over, no snapshot is sent to a peer that entries would serve (propertyCalm).
 //
 // For example, let T be 10 ticks and H 2. At tick 100 the leader compacts its log up to entry 80, while a peer needs entry 50.
 // From tick 103 on, it is a violation if the transfer of snapshot 80 has not begun. If the leader then takes snapshot 90, it
@@ -137,7 +137,7 @@ func (st *snapshotTransferCheck) checkSnapshotNeeded(peer *host) {
 
 	peerLast, firstStored := peer.replica.Core().Status().Last.Index, h.replica.Core().FirstStored()
 	if peerLast+1 >= firstStored {
-		h.w.failAt(Liveness, h.index, PropertyCalm, fmt.Sprintf(
+		h.w.failAt(Liveness, h.index, propertyCalm, fmt.Sprintf(
 			"it sends a snapshot to replica %d, whose log ends at %d, although it has the entries from %d on",
 			peer.id, peerLast, firstStored))
 	}
@@ -198,7 +198,7 @@ func (st *snapshotTransferCheck) checkBeginsInTime(p *core.Progress, turn *leade
 		transfer.neededSince = tickAt(turn.tick)
 	}
 	if waited := turn.tick - transfer.neededSince.tick; waited > uint64(h.w.scenario.HeartbeatTicks) {
-		h.fail(PropertySnapshotProgress,
+		h.fail(propertySnapshotProgress,
 			"replica %d responds, and has needed a snapshot for %d ticks, but is sent none", p.ID, waited)
 	}
 }
@@ -238,7 +238,7 @@ func (st *snapshotTransferCheck) checkEndHasCause(p *core.Progress, turn *leader
 		h.w.excuse(exempt.MarkerReplaced)
 
 	default:
-		h.fail(PropertySnapshotProgress,
+		h.fail(propertySnapshotProgress,
 			"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", ended.snapshot, p.ID)
 	}
 }
@@ -256,7 +256,7 @@ func (st *snapshotTransferCheck) displacedByNewSnapshot(index core.Index, turn *
 func (st *snapshotTransferCheck) checkSilentPeerFreed(p *core.Progress) {
 	silentTicksMax := silentTimeoutsMax * uint64(st.host.w.scenario.ElectionTicks)
 	if p.State == core.ProgressSnapshot && uint64(p.QuietTicks) >= silentTicksMax {
-		st.host.fail(PropertySnapshotProgress,
+		st.host.fail(propertySnapshotProgress,
 			"it still keeps a snapshot and the log after it for replica %d, which has been silent for %d ticks",
 			p.ID, p.QuietTicks)
 	}
@@ -269,7 +269,7 @@ func (st *snapshotTransferCheck) checkReplacementBegun(status *core.Status) {
 	logEndsAtSnapshot := status.Last == status.Snapshot
 	hasSuccessor := status.Successor != 0
 	if st.host.latestSnapshotUnreadable() && logEndsAtSnapshot && !hasSuccessor {
-		st.host.fail(PropertySnapshotProgress,
+		st.host.fail(propertySnapshotProgress,
 			"it cannot read its snapshot up to %v, and appends no entry for the next", status.Snapshot)
 	}
 }

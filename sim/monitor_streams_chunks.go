@@ -5,7 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/exempt"
 )
 
-// This file checks that a leader keeps a snapshot transfer moving (PropertySnapshotProgress), in a Strict scenario.
+// This file checks that a leader keeps a snapshot transfer moving (propertySnapshotProgress), in a Strict scenario.
 // monitor_streams.go checks when a transfer begins and ends.
 //
 // The leader sends a snapshot in chunks: one at a time, or a window of several. The peer accepts them only in order, and responds
@@ -81,9 +81,9 @@ func (cc *chunkCheck) checkChunkSent(m *core.Message) {
 	limit := uint64(h.replica.Core().Settings().Limits.ChunkBytes)
 	size, want := uint64(len(chunk.Data)), min(limit, chunk.Snapshot.Size-chunk.Offset)
 	if size > limit {
-		h.fail(PropertyBounds, "it sends %v with %d bytes; the limit is %d", m, size, limit)
+		h.fail(propertyBounds, "it sends %v with %d bytes; the limit is %d", m, size, limit)
 	} else if size != want {
-		h.fail(PropertySnapshotProgress, "it sends %v with %d bytes, want %d", m, size, want)
+		h.fail(propertySnapshotProgress, "it sends %v with %d bytes, want %d", m, size, want)
 	}
 
 	// The empty chunk is sent only after a timeout, so it counts as a resend.
@@ -189,7 +189,7 @@ func isSending(p *core.Progress, stream *core.SnapshotStream) bool {
 func (cc *chunkCheck) checkCounted(m *core.Message, after *core.Progress) {
 	a := &m.InstallSnapshotResponse
 	if after.QuietTicks != 0 || after.Match < a.Match || after.Round < a.Round || after.LeaseFrom < a.Sent {
-		cc.host.fail(PropertySnapshotProgress, "it has got %v from replica %d, and does not count it as a response", m, m.From)
+		cc.host.fail(propertySnapshotProgress, "it has got %v from replica %d, and does not count it as a response", m, m.From)
 	}
 }
 
@@ -210,7 +210,7 @@ func (cc *chunkCheck) checkEntriesResume(m *core.Message, stream *core.SnapshotS
 	awaitsRead := h.replica.Fetches() && after.Next < h.replica.Core().Status().First
 
 	if isSending(after, stream) || (probeUnsent && !awaitsRead) {
-		h.fail(PropertySnapshotProgress,
+		h.fail(propertySnapshotProgress,
 			"after %v it knows that replica %d no longer needs the snapshot up to %v, but sends no entries", m, m.From, stream.ID)
 	}
 }
@@ -240,7 +240,7 @@ func (cc *chunkCheck) checkAdvances(m *core.Message, stream *core.SnapshotStream
 func (cc *chunkCheck) checkNextChunkSent(m *core.Message, stream *core.SnapshotStream, latest *sentChunk) {
 	received := m.InstallSnapshotResponse.Received
 	if !latest.sentAtOnce || latest.offset != received {
-		cc.host.fail(PropertySnapshotProgress,
+		cc.host.fail(propertySnapshotProgress,
 			"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",
 			stream.Offset, stream.ID, m.From, received)
 	}

@@ -12,9 +12,9 @@ func TestChunkSizeViolatesItsOwnProperty(t *testing.T) {
 		bytes int
 		want  string // the violated property, if any
 	}{
-		{chunkBytes - 1, PropertySnapshotProgress.Name},
+		{chunkBytes - 1, propertySnapshotProgress.Name},
 		{chunkBytes, ""},
-		{chunkBytes + 1, PropertyBounds.Name},
+		{chunkBytes + 1, propertyBounds.Name},
 	} {
 		w, _ := quietWorld(t, 1, func(s *Scenario) { s.Limits.ChunkBytes = chunkBytes })
 		mon := w.hosts[w.leader()].checks()
@@ -56,7 +56,7 @@ func TestProgressWithinAWindowRestartsTheChunkTimeout(t *testing.T) {
 
 	leader.clock.Delivered++
 	chunks.checkRetransmits(&response, &stream, &last)
-	if w.failure == nil || w.failure.Property != PropertySnapshotProgress.Name {
+	if w.failure == nil || w.failure.Property != propertySnapshotProgress.Name {
 		t.Errorf("a whole timeout without a resend gives %+v", w.failure)
 	}
 }

@@ -84,9 +84,9 @@ func (mon *replicaMonitor) passChunk(m *core.Message, before *core.SoftState) {
 	switch wrote := in.chunks != chunks; {
 	case mon.replica.Halted() != nil:
 	case mon.replica.Leader() != m.From:
-		mon.fail(PropertySnapshotProgress, "it has got %v from the leader, replica %d, and does not follow it", m, m.From)
+		mon.fail(propertySnapshotProgress, "it has got %v from the leader, replica %d, and does not follow it", m, m.From)
 	case wrote != wanted:
-		mon.fail(PropertySnapshotProgress,
+		mon.fail(propertySnapshotProgress,
 			"it has committed up to %d and holds %d bytes of a snapshot up to %v; it writes %v: %t, want %t",
 			before.Commit, held, had, m, wrote, wanted)
 	}
@@ -110,14 +110,14 @@ func (mon *replicaMonitor) passInstalled(seq uint64) {
 	switch st := raft.Status(); {
 	case failed || mon.replica.Halted() != nil:
 	case st.Commit < s.Index || st.Snapshot.Index < s.Index:
-		mon.fail(PropertySnapshotProgress,
+		mon.fail(propertySnapshotProgress,
 			"the snapshot up to %v is durable, but its latest one is %v, and it has committed up to %d",
 			s.EntryID, st.Snapshot, st.Commit)
 	case !held && st.Missing != (core.EntryID{}) && s.Index > before.Commit && spec.UpToDate(s.EntryID, st.Missing):
-		mon.fail(PropertySnapshotProgress, "the snapshot up to %v is durable, but it still misses the entries up to %v",
+		mon.fail(propertySnapshotProgress, "the snapshot up to %v is durable, but it still misses the entries up to %v",
 			s.EntryID, st.Missing)
 	case held && term == s.Term && st.Last.Index < before.Last.Index:
-		mon.fail(PropertySnapshotProgress,
+		mon.fail(propertySnapshotProgress,
 			"its log had the last entry of the snapshot up to %v, but it has dropped the entries after that, up to %v",
 			s.EntryID, before.Last)
 	}
@@ -133,7 +133,7 @@ func (mon *replicaMonitor) checkChunksAnswered() {
 		mon.w.excuse(exempt.ManyHeldResponses) // the replica may have dropped the response
 	} else {
 		o := &in.owed[0]
-		mon.fail(PropertySnapshotProgress,
+		mon.fail(propertySnapshotProgress,
 			"all its writes are durable, but it has not sent replica %d, the leader of term %d, the response %+v",
 			o.to, o.term, o.InstallSnapshotResponse)
 	}

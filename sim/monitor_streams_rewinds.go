@@ -64,7 +64,7 @@ func (cc *chunkCheck) mayHaveRewoundInThisTick(stream *core.SnapshotStream, late
 func (cc *chunkCheck) checkRetransmits(m *core.Message, stream *core.SnapshotStream, latest *sentChunk) {
 	waited, timeout := cc.host.clock.Delivered-latest.timerStart, cc.timeoutMax(stream, latest)
 	if waited >= timeout && !latest.sentAtOnce {
-		cc.host.fail(PropertySnapshotProgress,
+		cc.host.fail(propertySnapshotProgress,
 			"replica %d responds, but has not acknowledged the chunk at %d of the snapshot up to %v for %d ticks; "+
 				"it was to be sent again after %d", m.From, latest.offset, stream.ID, waited, timeout)
 	}

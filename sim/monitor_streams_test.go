@@ -17,7 +17,7 @@ func TestTransferMayEndIfThePeerCanContinueWithEntries(t *testing.T) {
 	}{
 		{"the leader has the entry", 50, 50, ""},
 		{"the leader has lost the entry in this turn", 50, 51, ""},
-		{"the leader lacks the entry", 51, 51, PropertySnapshotProgress.Name},
+		{"the leader lacks the entry", 51, 51, propertySnapshotProgress.Name},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, _ := quietWorld(t, 1, nil)

@@ -3,7 +3,7 @@ package sim
 import "github.com/seaworthy-raft/seaworthy/core"
 
 // A restarted replica resumes its clock at its last entry, so restarts can lose the time between that entry and the leader's
-// clock. A deadline is then late by as much. This file checks the part of PropertyLogTime that bounds the delay. It does not wait
+// clock. A deadline is then late by as much. This file checks the part of propertyLogTime that bounds the delay. It does not wait
 // for the restarts, but looks after each turn of a leader at what they would lose:
 //
 //  1. If all replicas crashed now, they would lose the age of the last entry. That may be a second, or a tenth of the time from
@@ -55,10 +55,10 @@ func (c *timeRecordCheck) afterTurn() {
 	case c.lateSince == 0:
 		c.lateSince = s.Clock
 	case s.Clock > c.lateSince && last < c.neededTime:
-		c.fail(PropertyLogTime, "a peer has started with a clock that is at least %d ticks behind, and it appends no entry "+
+		c.fail(propertyLogTime, "a peer has started with a clock that is at least %d ticks behind, and it appends no entry "+
 			"to correct that, although something is due at %d", c.neededTime-last, timer.due)
 	case s.Clock > c.lateSince:
-		c.fail(PropertyLogTime, "its clock shows %d and its last entry %d, so a restart would delay what is due at %d by more "+
+		c.fail(propertyLogTime, "its clock shows %d and its last entry %d, so a restart would delay what is due at %d by more "+
 			"than %d ticks", s.Clock, last, timer.due, allowed)
 	}
 }

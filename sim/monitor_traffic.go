@@ -86,7 +86,7 @@ func (s *traffic) checkTimely(h *host, q *request) {
 		ways += 2 // the leader's own entry for an expiring key may be in flight
 	}
 	if took := s.w.now - q.since; took > ways*s.flightNanosMax+works*s.w.workNanos+s.w.scenario.BatchNanos {
-		s.w.failAt(Liveness, h.index, PropertyPromises, fmt.Sprintf(
+		s.w.failAt(Liveness, h.index, propertyPromises, fmt.Sprintf(
 			"without faults, %s took %d ns, although no message took more than %d ns, and no disk or state machine more than %d ns",
 			what, took, s.flightNanosMax, s.w.workNanos))
 	}

@@ -11,10 +11,10 @@ import (
 //
 // There are three rules, one for each stage:
 //
-//	checkCause            A leader begins a transfer by itself only for a cause (PropertyLeaderKept).
+//	checkCause            A leader begins a transfer by itself only for a cause (propertyLeaderKept).
 //	checkTimeoutNowSent   It sends TimeoutNow as soon as it knows that the target has its whole log
-//	                      (PropertyTransferProgress).
-//	checkTakesOver        A target that can campaign does so as soon as TimeoutNow arrives (PropertyTransferProgress).
+//	                      (propertyTransferProgress).
+//	checkTakesOver        A target that can campaign does so as soon as TimeoutNow arrives (propertyTransferProgress).
 //
 // For example, leader 1 of term 5 has 20 entries, and transfers leadership to voter 2, which has acknowledged 18. The leader
 // must send TimeoutNow in the step in which 2 acknowledges entry 20. Voter 2 must enter term 6 in the step in which it
@@ -45,7 +45,7 @@ func (tc *transferCheck) checkCause(target core.ReplicaID) {
 	diskMayHaveStalled := tc.longestDiskWait() >= h.electionTicksMin()
 
 	if !mustLeave && !targetPreferred && !diskMayHaveStalled {
-		h.fail(PropertyLeaderKept,
+		h.fail(propertyLeaderKept,
 			"it transfers leadership to replica %d unasked, although it is a voter, its disk works, "+
 				"and that replica has no higher priority", target)
 	}
@@ -107,7 +107,7 @@ func (tc *transferCheck) checkTimeoutNowSent() {
 	}
 
 	if p := h.peer(target); p.ID == target && p.Match == status.Last.Index {
-		h.fail(PropertyTransferProgress,
+		h.fail(propertyTransferProgress,
 			"it transfers leadership to replica %d, which has its whole log, but sends no TimeoutNow", target)
 	}
 }
@@ -132,7 +132,7 @@ func (tc *transferCheck) checkTakesOver(m *core.Message) {
 	diskIsFast := h.writes.busyTicksMax <= h.electionTicksMin()/2
 
 	if hasWholeLog && mayLead && hasItsData && diskIsFast {
-		h.fail(PropertyTransferProgress,
+		h.fail(propertyTransferProgress,
 			"it is a voter with the leader's whole log and a fast disk, but does not campaign after %v", m)
 	}
 }

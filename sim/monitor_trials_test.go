@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
+)
 
 // A disk from which a replica could not start is a violation, whether or not its process is running.
 func TestCanStartAgain(t *testing.T) {
@@ -14,13 +18,13 @@ func TestCanStartAgain(t *testing.T) {
 		"stopped, and damaged": {true, func(w *world, h *host) { h.stop(downCrash); h.disk.log.CorruptVote() }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := Bench()
+			s := scenario.Bench()
 			w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
 			w.startHosts()
 			w.runUntil(1e9)
 			c.do(w, &w.hosts[1])
 			w.cluster().checkStartsAgain()
-			if got := w.failure != nil && w.failure.Property == PropertyStartsAgain.Name; got != c.wrong {
+			if got := w.failure != nil && w.failure.Property == propertyStartsAgain.Name; got != c.wrong {
 				t.Errorf("a violation: %v, want %v; %+v", got, c.wrong, w.failure)
 			}
 		})

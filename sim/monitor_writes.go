@@ -33,7 +33,7 @@ func (mon *replicaMonitor) checkWritesUnchanged(seq uint64) {
 	n := 0
 	for ; n < len(mon.owned) && mon.owned[n].write.Seq <= seq; n++ {
 		if o := mon.owned[n]; borrowedDigest(o.write) != o.digest {
-			mon.fail(PropertyWriteOrder, "write %d has changed while its host owned it", o.write.Seq)
+			mon.fail(propertyWriteOrder, "write %d has changed while its host owned it", o.write.Seq)
 		}
 	}
 	mon.owned = append(mon.owned[:0], mon.owned[n:]...)

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Code that is not the simulator's: what it may get wrong, and what it may
@@ -43,9 +44,9 @@ func (w *own) asks(o sim.Operation) {
 
 // Options that cannot be run give the verdict Misuse, with the name of the option.
 func TestMisuse(t *testing.T) {
-	bad := sim.Bench()
+	bad := scenario.Bench()
 	bad.HeartbeatTicks = bad.ElectionTicks
-	good := sim.Bench()
+	good := scenario.Bench()
 	for _, c := range []struct {
 		name string
 		of   func(w *own, o *sim.Options)
@@ -96,7 +97,7 @@ func TestMisuse(t *testing.T) {
 // An invariant sees every replica, and what it says becomes the violation, the
 // same each time.
 func TestInvariantOfAWorkload(t *testing.T) {
-	bench := sim.Bench()
+	bench := scenario.Bench()
 	calls, ends, most := 0, 0, core.Index(0)
 	w := newOwn()
 	w.invariants = []sim.Invariant{{Name: "Sums Agree", Check: func(v *sim.View) error {
@@ -155,7 +156,7 @@ func (f *faulty) Apply(index, time uint64, command, reply []byte) []byte {
 
 // The function that panicked comes first in the failure, which also names the replica.
 func TestPanicShowsWhosePanicItIs(t *testing.T) {
-	bench := sim.Bench()
+	bench := scenario.Bench()
 	w := newOwn()
 	w.machine = func() replica.StateMachine { return &faulty{} }
 	r := w.run(sim.Options{Seed: 3, Scenario: &bench})
@@ -247,8 +248,8 @@ func TestOwnDisk(t *testing.T) {
 
 // The simulator does not inject its own disk faults into a user's disk.
 func TestOwnDiskLosesNothingElse(t *testing.T) {
-	s := sim.Bench()
-	s.Faults = sim.FaultSet(0).With(sim.FaultDiskWiped, sim.FaultDiskRolledBack, sim.FaultDiskDamaged)
+	s := scenario.Bench()
+	s.Faults = scenario.FaultSet(0).With(scenario.FaultDiskWiped, scenario.FaultDiskRolledBack, scenario.FaultDiskDamaged)
 	for seed := range uint64(5) {
 		r := sim.Run(&sim.Options{Seed: seed, Scenario: &s, MaxNanos: 5e9, Disk: func(founding core.Configuration) sim.Disk {
 			return &ownDisk{memory: replica.NewMemory(founding)}

@@ -28,7 +28,7 @@ func (h *host) maybeCompress(m *core.Message) *core.Message {
 	stored, chunk := *m, *m.InstallSnapshot
 	stored.InstallSnapshot = &chunk
 	if err := h.disk.own.(*wal.Log).ReadCompressed(&chunk, &w.compression.sent); err != nil {
-		w.failAt(Safety, h.index, PropertyStorage, fmt.Sprintf("a chunk can be read, but not in compressed form: %v", err))
+		w.failAt(Safety, h.index, propertyStorage, fmt.Sprintf("a chunk can be read, but not in compressed form: %v", err))
 	}
 	return &stored
 }

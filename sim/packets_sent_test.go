@@ -66,7 +66,7 @@ func TestDecodedMessageIsCompared(t *testing.T) {
 			}
 		}
 	}
-	if w.failure == nil || w.failure.Property != PropertyCodec.Name {
+	if w.failure == nil || w.failure.Property != propertyCodec.Name {
 		t.Errorf("failure: %+v", w.failure)
 	}
 }

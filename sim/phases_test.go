@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 func TestEveryCallIsMadeInEveryRole(t *testing.T) {
@@ -19,7 +20,7 @@ func TestEveryCallIsMadeInEveryRole(t *testing.T) {
 	s := eventful()
 	s.Traffic.RatePerSecond = 10
 	s.Nemesis.EveryNanos /= 2
-	s.Reflexes = []Reflex{{On: "phase", Do: "call", Percent: 100}}
+	s.Reflexes = []scenario.Reflex{{On: "phase", Do: "call", Percent: 100}}
 	for seed := uint64(1); seed <= 100 && len(seen) < want; seed++ {
 		roles := map[int]core.Role{}
 		r := Run(&Options{Seed: seed, Scenario: &s, Trace: func(e *TraceEvent) {

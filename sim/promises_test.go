@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // These tests cover guarantees of the core that need disks and clients. The others are in core/promises_test.go.
@@ -16,7 +17,7 @@ import (
 func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 	for seed := range testsize.Pick[uint64](4, 20) {
 		s := calm()
-		s.Spares, s.Operator = 0, OperatorScenario{}
+		s.Spares, s.Operator = 0, scenario.OperatorScenario{}
 		w := newTestWorld(t, &Options{Seed: seed, Scenario: &s})
 		w.startHosts()
 		w.runUntil(2e9)
@@ -54,8 +55,8 @@ func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 // drift by exactly the bound.
 func TestLeaseReadsAreNeverStale(t *testing.T) {
 	s := calm(plan.OpTransfer, plan.OpResign, plan.OpAddVoter, plan.OpRemoveLeader)
-	s.Faults = s.Faults.With(FaultIsolate, FaultDepose, FaultCrash, FaultPause)
-	s.Nemesis = NemesisScenario{EveryNanos: 500e6, DurationNanos: 500e6, Ambush: 30}
+	s.Faults = s.Faults.With(scenario.FaultIsolate, scenario.FaultDepose, scenario.FaultCrash, scenario.FaultPause)
+	s.Nemesis = scenario.NemesisScenario{EveryNanos: 500e6, DurationNanos: 500e6, Ambush: 30}
 	s.Rates = []uint64{plan.ClockExact, plan.ClockExact * 104 / 100, plan.ClockExact * 104 / 100, plan.ClockExact, plan.ClockExact * 104 / 100}
 	s.Traffic.RatePerSecond, s.Traffic.Keys = 400, 4
 	s.Traffic.ReadsInLog, s.Traffic.FollowerReads = 0, 0

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Runs reach interesting states: leaders change, snapshots are installed, unsynced writes are lost, and clients stay
@@ -79,7 +80,7 @@ func TestPanicIsAVerdict(t *testing.T) {
 
 // Limits on time and decisions end the faults early, and the rest of the run proceeds as usual.
 func TestBoundsEndTheFaultsEarly(t *testing.T) {
-	s := Bench()
+	s := scenario.Bench()
 	r := Run(&Options{Seed: 1, Scenario: &s, MaxNanos: 2e9})
 	if r.Verdict != Passed || r.SimulatedNanos > 10e9 || r.RecoveryBoundTicks == 0 {
 		t.Errorf("at most 2 s of faults: %v after %d ms, %+v", r.Verdict, r.SimulatedNanos/1e6, r.Failure)
@@ -105,10 +106,10 @@ func BenchmarkFuzzedRun(b *testing.B) {
 
 // A run that generates ever more events at one instant is stopped with a verdict.
 func TestLivelockIsFound(t *testing.T) {
-	s := Bench()
+	s := scenario.Bench()
 	s.Nemesis.EveryNanos, s.Nemesis.Cascade = 0, 0 // move after move, and no time between them
 	if !testsize.Full() {
-		s.Faults = FaultSet(0).With(FaultDiskFail) // the cheapest move
+		s.Faults = scenario.FaultSet(0).With(scenario.FaultDiskFail) // the cheapest move
 	}
 	r := Run(&Options{Seed: 1, Scenario: &s})
 	if r.Verdict != Liveness || r.Failure.Property != "Livelock" || r.Verdict.ExitCode() != 3 {
@@ -118,7 +119,7 @@ func TestLivelockIsFound(t *testing.T) {
 
 // Each step examines the faults that last, so without a bound such a run would take hours to reach its verdict.
 func TestLastingFaultsAreBounded(t *testing.T) {
-	s := Bench()
+	s := scenario.Bench()
 	s.Nemesis.EveryNanos, s.Nemesis.Cascade = 0, 0
 	open, most := 0, 0
 	Run(&Options{Seed: 1, Scenario: &s, Until: 5000, Trace: func(e *TraceEvent) {
@@ -142,11 +143,11 @@ func (credulous) Repeated(replica.StateMachine) bool { return false }
 // The failure for a command that is applied twice names the command, its client, and its entries.
 func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 	for seed := uint64(1); seed <= 60; seed++ {
-		focus, err := ParseFocus("X")
+		focus, err := scenario.ParseFocus("X")
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := Draw(choice.New(seed), focus)
+		s := scenario.Draw(choice.New(seed), focus)
 		s.Traffic.Sessions = 100
 		r := Run(&Options{Seed: seed, Scenario: &s, Workload: func() Workload { return credulous{kvload.New(&s.Traffic, kvload.Run{})} }})
 		if r.Failure == nil || r.Failure.Property != "Applied Once" {

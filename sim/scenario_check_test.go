@@ -8,23 +8,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Check accepts every drawn scenario, for any seed and focus, and the scenarios defined in the code.
 func TestCheckPassesWhatIsDrawn(t *testing.T) {
 	for _, focus := range []string{"", "DRLPACUKZYSVXQHMGE", "Q", "M", "S", "V", "Y", "A", "K", "G"} {
-		features, err := ParseFocus(focus)
+		features, err := scenario.ParseFocus(focus)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for seed := range testsize.Pick[uint64](100, 1000) {
-			s := Draw(choice.New(seed), features)
+			s := scenario.Draw(choice.New(seed), features)
 			if err := s.Check(); err != nil {
 				t.Fatalf("focus %q, seed %d: %v\n%v", focus, seed, err, &s)
 			}
 		}
 	}
-	s := Bench()
+	s := scenario.Bench()
 	if err := s.Check(); err != nil {
 		t.Errorf("bench: %v", err)
 	}
@@ -121,12 +122,12 @@ var checkedFields = []checked{
 // with returns a scenario that has every kind of fault, with the field set to value.
 func (c *checked) with(t *testing.T, value string) Scenario {
 	t.Helper()
-	s := Bench()
+	s := scenario.Bench()
 	s.Spares, s.Priorities = 3, []uint8{2}
 	s.SnapshotBytes, s.BatchNanos, s.LeaseDriftPPM = 1024, 1e6, 1000
 	s.Traffic.LeaseReads, s.Traffic.Barriers = 20, 20
 	s.Applier = s.Disk
-	s.Operator = OperatorScenario{EveryNanos: 100e6, Requests: []uint32{plan.OpCount - 1: 1}, Ambush: 20, Repeat: 20, Anywhere: 20, Retire: 50}
+	s.Operator = scenario.OperatorScenario{EveryNanos: 100e6, Requests: []uint32{plan.OpCount - 1: 1}, Ambush: 20, Repeat: 20, Anywhere: 20, Retire: 50}
 	for k := range s.Operator.Requests {
 		s.Operator.Requests[k] = 1
 	}

@@ -20,7 +20,7 @@ import (
 // that package replica/storagetest tests, and the simulator holds it to the same rules.
 //
 // The simulator gives every write to a replica.Memory as well. At each start it compares the two, and fails the run
-// with [PropertyStorage] if replica.Storage does not allow the state that your storage has recovered.
+// with the property Storage if replica.Storage does not allow the state that your storage has recovered.
 //
 // Latency, slowdowns, stalls and failed syncs are still simulated. A failed sync does not reach your storage, and is
 // followed by a power loss. Faults that change or fill the disk's files, such as disk-wiped, disk-rolled-back and
@@ -74,7 +74,7 @@ func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	} else {
 		t.disk = w.options.Disk(founding)
 		if t.disk == nil {
-			w.misuse(PropertyDisk, "Options.Disk returns nil")
+			w.misuse(propertyDisk, "Options.Disk returns nil")
 		}
 	}
 	return t
@@ -82,7 +82,7 @@ func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 
 func (t *shadowedStorage) fail(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
-	t.h.w.failAt(Safety, t.h.index, PropertyStorage, err.Error())
+	t.h.w.failAt(Safety, t.h.index, propertyStorage, err.Error())
 	return err
 }
 
@@ -98,7 +98,7 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 		if t.own != nil {
 			found, err = t.own.Open()
 		} else {
-			t.h.w.misuse(PropertyDisk, fmt.Sprintf("%T.Start returns nil", t.disk))
+			t.h.w.misuse(propertyDisk, fmt.Sprintf("%T.Start returns nil", t.disk))
 			return replica.Opened{}, fmt.Errorf("sim: no storage")
 		}
 	}
@@ -298,7 +298,7 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 	}
 	failed := wr.SnapshotFailed
 	if failed && !t.lowSpace {
-		t.h.w.failAt(Safety, t.h.index, PropertyWholeSnapshot, fmt.Sprintf(
+		t.h.w.failAt(Safety, t.h.index, propertyWholeSnapshot, fmt.Sprintf(
 			"the last chunk of snapshot %v has come, and the digest is another", wr.Chunk.Snapshot.EntryID))
 		return nil
 	}
@@ -309,7 +309,7 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 		without.ChunkSet, w = false, &without
 	}
 	if err := t.memory.Append(w); err != nil {
-		t.h.w.failAt(Safety, t.h.index, PropertyWriteOrder, err.Error())
+		t.h.w.failAt(Safety, t.h.index, propertyWriteOrder, err.Error())
 		return err
 	}
 	if err == nil && w == wr && wr.SnapshotFailed != failed {
@@ -352,8 +352,8 @@ func (t *shadowedStorage) Sync(upto uint64) error {
 	}
 	if t.log != nil {
 		excessIO, leftovers := t.ioBudget.Check(t.log, t.own.(*wal.Log), t.memory)
-		t.h.failIf(PropertyDiskWork, excessIO)
-		t.h.failIf(PropertyLeftovers, leftovers)
+		t.h.failIf(propertyDiskWork, excessIO)
+		t.h.failIf(propertyLeftovers, leftovers)
 		if t.shortened && t.h.w.scenario.Journal && !t.h.w.options.ChecksOff {
 			t.tryRestart()
 		}

@@ -19,21 +19,21 @@ func TestFilesAreWatched(t *testing.T) {
 		property check.Property
 		does     func(*vfs.Mem)
 	}{
-		{"a segment half made", PropertyLeftovers, func(m *vfs.Mem) { m.Put("log-new", nil) }},
-		{"segments that nobody needs", PropertyLeftovers, func(m *vfs.Mem) {
+		{"a segment half made", propertyLeftovers, func(m *vfs.Mem) { m.Put("log-new", nil) }},
+		{"segments that nobody needs", propertyLeftovers, func(m *vfs.Mem) {
 			for i := range 100 {
 				m.Put(fmt.Sprintf("log-%016x", 1000+i), nil)
 			}
 		}},
-		{"a snapshot that nobody needs", PropertyLeftovers, func(m *vfs.Mem) { m.Put("snapshot-99", nil) }},
-		{"a damaged file while nothing is missing", PropertyLeftovers, func(m *vfs.Mem) { m.Put("damaged-snapshot-99", nil) }},
-		{"files that stay open", PropertyLeftovers, func(m *vfs.Mem) {
+		{"a snapshot that nobody needs", propertyLeftovers, func(m *vfs.Mem) { m.Put("snapshot-99", nil) }},
+		{"a damaged file while nothing is missing", propertyLeftovers, func(m *vfs.Mem) { m.Put("damaged-snapshot-99", nil) }},
+		{"files that stay open", propertyLeftovers, func(m *vfs.Mem) {
 			names, _ := m.Names()
 			for range 20 {
 				_, _ = m.Open(names[0])
 			}
 		}},
-		{"needless fsyncs", PropertyDiskWork, func(m *vfs.Mem) {
+		{"needless fsyncs", propertyDiskWork, func(m *vfs.Mem) {
 			for range 10_000 {
 				_ = m.Sync()
 			}
@@ -64,7 +64,7 @@ func TestLostJournalIsRepaired(t *testing.T) {
 			_ = files.Remove(name)
 		}
 	}
-	if result := newCorruptionInjector(h, h.disk.memory.Clone()).offer(files, FaultDiskTail); result != corruptionInjected {
+	if result := newCorruptionInjector(h, h.disk.memory.Clone()).offer(files, scenario.FaultDiskTail); result != corruptionInjected {
 		t.Fatalf("the corruption is not injected, with the result %d: %+v", result, w.failure)
 	}
 	h.start()

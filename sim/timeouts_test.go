@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A fault-free cluster of identical replicas on identical links recovers from any choice of election timeouts: those of
@@ -41,14 +42,14 @@ func equalReplicas(replicas, spares int) Scenario {
 	return Scenario{
 		Replicas: replicas, Spares: spares,
 		TickNanos: 10e6, ElectionTicks: 10, HeartbeatTicks: 1,
-		Limits: LimitScenario(core.DefaultLimits()),
-		Links:  LinkScenario{BaseNanosMin: 1e6, BaseNanosMax: 1e6},
-		Traffic: TrafficScenario{
+		Limits: scenario.LimitScenario(core.DefaultLimits()),
+		Links:  scenario.LinkScenario{BaseNanosMin: 1e6, BaseNanosMax: 1e6},
+		Traffic: scenario.TrafficScenario{
 			Clients: 2, RatePerSecond: 20, TimeoutNanos: 500e6, RetriesMax: 2,
 			Keys: 2, ValueBytes: 8, Operations: []uint32{4, 4},
 			SessionsMax: 16, SessionTicks: 1 << 30,
 		},
 		FaultNanos: 30e6,
-		Nemesis:    NemesisScenario{EveryNanos: 1e9, DurationNanos: 1e9},
+		Nemesis:    scenario.NemesisScenario{EveryNanos: 1e9, DurationNanos: 1e9},
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -271,7 +272,7 @@ func (e *TraceEvent) word(i int) any {
 	case "from", "to", "leader", "target", "about":
 		return show.Replica(v)
 	case "do":
-		return show.Name(Actions[:], v)
+		return show.Name(scenario.Actions[:], v)
 	case "voters", "outgoing", "learners", "replicas", "peers":
 		return show.Set(v)
 	case "event":
@@ -291,7 +292,7 @@ func (e *TraceEvent) word(i int) any {
 	case "outcome":
 		return linearizability.Outcome(v).String()
 	case "fault":
-		return show.Name(FaultNames[:], v)
+		return show.Name(scenario.FaultNames[:], v)
 	case "why":
 		return show.Name(downNames[:], v)
 	case "phase":

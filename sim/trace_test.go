@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 var (
@@ -80,7 +81,7 @@ func TestTraceTellsEverything(t *testing.T) {
 					reasons[e.Detail]++
 				}
 			case sim.TraceFault:
-				faults[sim.FaultKind(e.Words[0]).String()]++
+				faults[scenario.FaultKind(e.Words[0]).String()]++
 				if !namesReplica.MatchString(e.Detail) {
 					t.Fatalf("seed %d: whom does it hit? %s", seed, e.Render())
 				}

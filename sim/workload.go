@@ -58,12 +58,12 @@ func (w *world) misuse(what check.Property, detail string) { w.fail(Misuse, what
 // checkWorkload checks that there is a workload, and that it has a model.
 func (w *world) checkWorkload() {
 	if w.workload == nil {
-		w.misuse(PropertyWorkload, "Options.Workload returns nil")
+		w.misuse(propertyWorkload, "Options.Workload returns nil")
 		return
 	}
 	w.model = w.workload.Model()
 	if w.model == nil {
-		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Model returns nil", w.workload))
+		w.misuse(propertyWorkload, fmt.Sprintf("%T.Model returns nil", w.workload))
 	}
 }
 
@@ -83,7 +83,7 @@ func (c *client) checkOperation(o *Operation) {
 	default:
 		return
 	}
-	w.misuse(PropertyOperation, fmt.Sprintf("operation %d of client c%d (%T) %s", w.history.Len(), c.index, c.caller,
+	w.misuse(propertyOperation, fmt.Sprintf("operation %d of client c%d (%T) %s", w.history.Len(), c.index, c.caller,
 		what))
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Sessions that expire a tick early or late are a violation, although all replicas agree.
@@ -14,13 +15,13 @@ func TestSessionsEndInTime(t *testing.T) {
 	for _, early := range []int{-1, 0, 1} {
 		found := false
 		for seed := range testsize.Pick[uint64](3, 10) {
-			s := Bench()
+			s := scenario.Bench()
 			s.Faults, s.Traffic.Sessions, s.Traffic.SessionTicks = 0, 100, 20
 			w := newTestWorld(t, &Options{Seed: seed, Scenario: &s})
 			w.workload.(*kvload.Workload).SessionModel.Ticks += uint64(early)
 			w.startHosts()
 			w.runUntil(5e9)
-			found = found || (w.failure != nil && w.failure.Property == PropertySessions.Name)
+			found = found || (w.failure != nil && w.failure.Property == propertySessions.Name)
 		}
 		if found != (early != 0) {
 			t.Errorf("%d ticks too early: found %v", early, found)
@@ -30,7 +31,7 @@ func TestSessionsEndInTime(t *testing.T) {
 
 // The watcher's reads are in the history, as those of an extra client, so the model checks them.
 func TestWatchIsJudged(t *testing.T) {
-	s := Bench()
+	s := scenario.Bench()
 	s.Traffic.WatchBytes = 1 << 16
 	r := Run(&Options{Seed: 1, Scenario: &s, KeepHistory: true})
 	if r.Verdict != Passed {

@@ -56,6 +56,5 @@
 //   - [ScenarioFile] loads a fixed scenario, for example one with a schedule of specific faults.
 //   - [FuzzMachine] lets go test -fuzz choose the commands, and [FuzzSchedule] the faults, guided by code coverage.
 //   - [Regressions] replays saved runs that once failed.
-//   - [Scenarios] and [Programs] are generators for property tests with pgregory.net/rapid.
 //   - [Config.Disk] and [Config.Host] put your own storage or replica.Host into the simulation.
 package simtest

@@ -39,7 +39,7 @@ type Config struct {
 	// FailuresMax is the number of failing seeds after which the remaining ones are skipped. Zero means 10.
 	FailuresMax int
 	// Focus lists the features (kinds of fault and activity) that every scenario must have, such as "partition,power".
-	// A minus excludes a feature, as in "-members". [sim.Features] lists them all.
+	// A minus excludes a feature, as in "-members". [scenario.Features] lists them all.
 	Focus string
 	// Scenario, if not nil, is run with every seed instead of a random scenario. Focus must then be empty. See
 	// [ScenarioFile] and [sim.Plain].

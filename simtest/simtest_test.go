@@ -20,6 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // TestSeeds is the campaign of go test.
@@ -226,7 +227,7 @@ func TestReadRegression(t *testing.T) {
 // A repro.json with two more fields is a kept run, and the same one, whether or not it says that its scenario was
 // given, as that of a small run is.
 func TestKeptRunIsTheRecordedOne(t *testing.T) {
-	scenario, dir := sim.Bench(), t.TempDir()
+	scenario, dir := scenario.Bench(), t.TempDir()
 	run := func() *sim.Options {
 		return &sim.Options{Scenario: &scenario, Source: choice.NewRecording(1), MaxNanos: 1e9}
 	}
@@ -252,24 +253,12 @@ func TestKeptRunIsTheRecordedOne(t *testing.T) {
 	}
 }
 
-// TestScenariosRun: any scenario that can be drawn can be run, and comes to a
-// good end.
-func TestScenariosRun(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		scenario := Scenarios("").Draw(t, "scenario")
-		r := sim.Run(&sim.Options{Seed: rapid.Uint64().Draw(t, "seed"), Scenario: &scenario, MaxNanos: 5e9})
-		if r.Verdict != sim.Passed {
-			t.Fatalf("%v: %+v", r.Verdict, r.Failure)
-		}
-	})
-}
-
 // TestProgramsAgainstModel runs client programs on the machine, through its
 // codec, and wants every reply to be what the naive model allows. In the middle
 // a machine restored from a snapshot takes over.
 func TestProgramsAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		program := Programs().Draw(t, "program")
+		program := programs().Draw(t, "program")
 		restoreAt := rapid.IntRange(0, len(program)).Draw(t, "restore at")
 		machine := kv.New(kv.DefaultLimits())
 		model := linearizability.KV{}

@@ -79,11 +79,11 @@ func TestPeriodicTimersPass(t *testing.T) {
 func TestStoppedTimerIsNotOverdue(t *testing.T) {
 	next := schedule(func(_, now uint64) uint64 { return now + 1 })
 	const seed = 511
-	everything, err := sim.ParseFocus("")
+	everything, err := scenario.ParseFocus("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := sim.Draw(choice.New(seed), everything)
+	s := scenario.Draw(choice.New(seed), everything)
 	s.Drill = "calm"
 
 	r := sim.Run(&sim.Options{Seed: seed, Scenario: &s, Workload: func() sim.Workload { return next }})

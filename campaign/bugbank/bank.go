@@ -27,7 +27,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
-	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Dir is the bank's directory, relative to the module root. ServerDir holds bugs for the simulation of the whole server,
@@ -55,7 +55,7 @@ type Bug struct {
 	// Difficulty is how hard the bug is expected to be for random testing: easy, medium or hard. For a control it is
 	// "control".
 	Difficulty string `json:"difficulty"`
-	// Needs lists the features without which the bug cannot show, as space-separated letters of sim.Features.
+	// Needs lists the features without which the bug cannot show, as space-separated letters of scenario.Features.
 	Needs string `json:"needs"`
 	// Expect lists the checks that may be the first to detect the bug: at least one, but
 	// none for a control.
@@ -152,7 +152,7 @@ func (r *Bug) open(dir string) error {
 	case r.Control() != (len(r.Expect) == 0):
 		return errors.New("a bug must have expected checks, a control must have none")
 	}
-	if _, err := sim.ParseFocus(r.focus()); err != nil {
+	if _, err := scenario.ParseFocus(r.focus()); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(filepath.Join(dir, r.Patch))

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/faulty"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Runs that branch off before the critical decision fail less often than those that branch off after it.
@@ -16,7 +17,7 @@ func TestRunIsLostOnce(t *testing.T) {
 	if !testsize.Full() { // Drawn scenarios have more replicas and clients, and take longer.
 		s := sim.Plain()
 		s.FaultNanos, s.SnapshotBytes, s.Traffic.Clients, s.Traffic.RatePerSecond = 3e9, 2048, 2, 30
-		s.Faults, s.Nemesis = sim.FaultSet(0).With(sim.FaultCrash), sim.NemesisScenario{EveryNanos: 2e9, DurationNanos: 100e6}
+		s.Faults, s.Nemesis = scenario.FaultSet(0).With(scenario.FaultCrash), scenario.NemesisScenario{EveryNanos: 2e9, DurationNanos: 100e6}
 		o.Run.Scenario = &s
 	}
 	for seed := uint64(1); seed < 1000; seed++ {

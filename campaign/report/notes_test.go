@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 func TestNotes(t *testing.T) {
@@ -13,13 +14,13 @@ func TestNotes(t *testing.T) {
 	for _, e := range []sim.TraceEvent{
 		{At: 10, Replica: 1, Kind: sim.TraceRole, Words: [4]uint64{candidate, 4}},
 		{At: 20, Replica: 1, Kind: sim.TraceRole, Words: [4]uint64{leader, 4}},
-		{At: 30, Replica: -1, Kind: sim.TraceFault, Words: [4]uint64{uint64(sim.FaultSplit), 1, 0, 50}, Lasts: true, Detail: "r1 | r2+r3"},
-		{At: 35, Replica: -1, Kind: sim.TraceFault, Words: [4]uint64{uint64(sim.FaultSwizzle), 2, 0, 0}, Lasts: true},
+		{At: 30, Replica: -1, Kind: sim.TraceFault, Words: [4]uint64{uint64(scenario.FaultSplit), 1, 0, 50}, Lasts: true, Detail: "r1 | r2+r3"},
+		{At: 35, Replica: -1, Kind: sim.TraceFault, Words: [4]uint64{uint64(scenario.FaultSwizzle), 2, 0, 0}, Lasts: true},
 		{At: 40, Replica: 1, Kind: sim.TraceDown, Words: [4]uint64{1}},
-		{At: 45, Replica: -1, Kind: sim.TraceFaultEnd, Words: [4]uint64{uint64(sim.FaultSplit), 1}},
+		{At: 45, Replica: -1, Kind: sim.TraceFaultEnd, Words: [4]uint64{uint64(scenario.FaultSplit), 1}},
 		{At: 50, Replica: 1, Kind: sim.TraceStart, Words: [4]uint64{2, 9, 4}},
 		{At: 60, Replica: 2, Kind: sim.TracePause, Words: [4]uint64{1}},
-		{At: 65, Replica: 0, Kind: sim.TraceFault, Words: [4]uint64{uint64(sim.FaultClockJump), 0, 9, 0}, Detail: "r1, ahead by 9.000 s"},
+		{At: 65, Replica: 0, Kind: sim.TraceFault, Words: [4]uint64{uint64(scenario.FaultClockJump), 0, 9, 0}, Detail: "r1, ahead by 9.000 s"},
 	} {
 		n.add(&e)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 var (
@@ -352,7 +353,7 @@ func (p *page) counts(r *sim.Result, rec *Recorder) {
 	}
 	for k, n := range r.Faults {
 		if n > 0 {
-			p.Faults = append(p.Faults, count{sim.FaultNames[k], humanize.Comma(int64(n))})
+			p.Faults = append(p.Faults, count{scenario.FaultNames[k], humanize.Comma(int64(n))})
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // lock is a user's state machine with a bug: sometimes a client releases a lock that it does not hold.
@@ -260,7 +261,7 @@ func TestNamesAreNoHTML(t *testing.T) {
 // TestLongRun: the page of a long run is small enough to be opened and sent, and says what it leaves out.
 func TestLongRun(t *testing.T) {
 	testsize.Slow(t)
-	scenario := sim.Bench()
+	scenario := scenario.Bench()
 	scenario.FaultNanos = testsize.Pick[uint64](30e9, 100e9)
 	page := explain(t, &sim.Options{Scenario: &scenario}, sim.Passed)
 	if len(page) > 5_000_000 {

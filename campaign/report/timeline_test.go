@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // An election that did not happen leaves no line in the timeline, so the page must state it.
@@ -178,7 +179,7 @@ func TestRecoveryPhaseMentionsFaultsOnlyIfThereWereAny(t *testing.T) {
 		s := sim.Plain()
 		s.FaultNanos = 1e9
 		if faults {
-			s.Faults, s.Nemesis = sim.FaultSet(0).With(sim.FaultIsolate), sim.NemesisScenario{EveryNanos: 200e6, DurationNanos: 100e6}
+			s.Faults, s.Nemesis = scenario.FaultSet(0).With(scenario.FaultIsolate), scenario.NemesisScenario{EveryNanos: 200e6, DurationNanos: 100e6}
 		}
 		r := NewRecorder(nil)
 		sim.Run(&sim.Options{Seed: 1, Scenario: &s, Trace: r.Add})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // plain returns the scenario that shrinking moves toward: three replicas, links and disks with constant latency, and
@@ -107,8 +108,8 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 			reflect.ValueOf(one).Elem().FieldByIndex(path).Set(value)
 		})
 	})
-	for k := range sim.FaultCount {
-		add(func(one *sim.Scenario) { one.Faults &^= sim.FaultSet(0).With(k) })
+	for k := range scenario.FaultCount {
+		add(func(one *sim.Scenario) { one.Faults &^= scenario.FaultSet(0).With(k) })
 	}
 	for _, eighths := range [...]uint64{4, 6, 7} {
 		add(func(one *sim.Scenario) { one.FaultNanos = one.FaultNanos / 8 * eighths })

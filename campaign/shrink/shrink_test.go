@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/faulty"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // failing returns the first drawn run in which the counter fails.
@@ -112,8 +113,8 @@ func TestScenarioComesToRest(t *testing.T) {
 
 // A scenario in which correct code fails would look like the same failure, but no fix could make it pass.
 func TestNoScenarioInWhichCorrectCodeFails(t *testing.T) {
-	old := sim.Bench()
-	old.ElectionTicks, old.SlowDisk = 40, sim.SlowDiskScenario{Replica: 1, SyncNanos: 1e9}
+	old := scenario.Bench()
+	old.ElectionTicks, old.SlowDisk = 40, scenario.SlowDiskScenario{Replica: 1, SyncNanos: 1e9}
 	hasty, restless, plainer := old, old, plain()
 	hasty.ElectionTicks, restless.Nemesis.EveryNanos = 10, 0
 	if fair(&old, &hasty) || fair(&old, &restless) || !fair(&old, &plainer) {

@@ -106,9 +106,9 @@ type timedRun struct {
 func (s *shrinker) timedAttempt() attempt {
 	if s.timed.of != s.best {
 		source := choice.Replay(s.best.Tape)
-		choice.KeepTimes(source)
+		source.KeepTimes()
 		r := s.runWith(&s.best.Scenario, source)
-		s.timed = timedRun{of: s.best, tape: r.Tape, times: choice.Times(source)}
+		s.timed = timedRun{of: s.best, tape: r.Tape, times: source.Times()}
 	}
 	return attempt{scenario: s.best.Scenario, tape: s.timed.tape.Clone(), times: s.timed.times}
 }

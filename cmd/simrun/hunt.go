@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/exercised"
-	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 func (p *program) hunt() *cobra.Command {
@@ -128,7 +128,7 @@ func checkHuntFlags(cmd *cobra.Command, o *campaign.Options, shard string) error
 // features lists the features that --focus may name, one per line.
 func features() string {
 	var b strings.Builder
-	for _, f := range sim.Features {
+	for _, f := range scenario.Features {
 		fmt.Fprintf(&b, "  %s  %-10s %s\n", f.Letter, f.Word, f.About)
 	}
 	return b.String()

@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // watch holds the flags that run and replay share.
@@ -199,7 +200,7 @@ simrun replays it exactly.`,
 
 // single executes one run and prints it.
 func (p *program) single(w watch, s *campaign.Single) error {
-	if _, err := sim.ParseFocus(w.focus); err != nil {
+	if _, err := scenario.ParseFocus(w.focus); err != nil {
 		return err
 	}
 	switch {

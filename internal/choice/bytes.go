@@ -13,15 +13,6 @@ func FromBytes(b []byte, limit int) *Source {
 	return s
 }
 
-// FromGenerator is like FromBytes, but calls next for each byte, without a limit. If next is uniform, decisions are as
-// likely as with a seed, except that a rare Chance is true at least once in 256.
-func FromGenerator(next func() byte) *Source {
-	s := New(0)
-	s.mode = fuzzing
-	s.more = next
-	return s
-}
-
 // Bytes returns the input with which FromBytes repeats the decisions made so far, truncated to limit bytes and after
 // the last decision that is not benign. Use it to add a known failure to a fuzzer's corpus. It is empty for a source
 // from New.
@@ -48,8 +39,6 @@ func (s *Source) nextByte(st Stream, n int) byte {
 	switch {
 	case n == 1:
 		return 0
-	case len(s.bytes) == 0 && s.more != nil:
-		return s.more()
 	case len(s.bytes) == 0:
 		return 0
 	}

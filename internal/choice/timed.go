@@ -3,17 +3,15 @@ package choice
 // Replay matches decisions by their number within a stream. If an edit removes one message, every later decision of that
 // link applies to another message, and the rest of the run is as good as random. A replay by time matches them by when
 // they were made instead, so that a change without lasting effect leaves the rest of the run as it was.
-//
-// The operations in this file are functions, because the methods of Source are part of the released API.
 
 // SetClock gives s the variable that holds the current virtual time of its run.
-func SetClock(s *Source, now *uint64) { s.now = now }
+func (s *Source) SetClock(now *uint64) { s.now = now }
 
 // KeepTimes makes s record when each decision is made. Call it before the first one.
-func KeepTimes(s *Source) { s.keepsTimes = true }
+func (s *Source) KeepTimes() { s.keepsTimes = true }
 
 // Times returns the time of each decision on the Tape of s, or nil without KeepTimes.
-func Times(s *Source) []uint64 { return s.times }
+func (s *Source) Times() []uint64 { return s.times }
 
 // ReplayByTime returns a source that reads its decisions from t, where decision i was made at times[i]. It needs
 // SetClock.

@@ -11,7 +11,7 @@ func TestEachExemptionHasItsOwnNameAndASentence(t *testing.T) {
 		if e.String() == "" || !strings.HasSuffix(e.Undetected(), ".") {
 			t.Errorf("exemption %d has the name %q, and leaves %q undetected", e, e, e.Undetected())
 		}
-		Note(&counts, e)
+		counts.Note(e)
 	}
 	if got := len(counts.ByName()); got != int(Count) {
 		t.Errorf("%d exemptions have %d names", Count, got)

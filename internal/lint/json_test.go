@@ -19,6 +19,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 	"github.com/seaworthy-raft/seaworthy/nemesis"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -226,10 +227,10 @@ func TestJSONNamesFire(t *testing.T) {
 			Bare int `json:"wait_nanos"`
 		}{}, "not described"},
 		{struct {
-			Wait int          `json:"wait_nanos_max"`
-			Rate int          `json:"bytes_per_second"`
-			Set  sim.FaultSet `json:"deep"`
-			None int          `json:"-"`
+			Wait int               `json:"wait_nanos_max"`
+			Rate int               `json:"bytes_per_second"`
+			Set  scenario.FaultSet `json:"deep"`
+			None int               `json:"-"`
 		}{}, ""},
 	} {
 		described := func(_ reflect.Type, field string) bool { return field != "Bare" }

@@ -315,6 +315,7 @@ func TestLookout(t *testing.T) {
 		MarkTailTorn, MarkSnapshotTorn, MarkSectorRebuilt, MarkEntriesMissing, MarkTailMissing, MarkSnapshotMissing, MarkEntriesFound,
 		MarkDiskFull, MarkDiskFullOver, MarkLastResort,
 		MarkDiskWiped, MarkDiskRolledBack, MarkDamageRefused, MarkLostRemoved, MarkLossNoticed,
+		MarkFetchedEvicted, MarkFetchedCompacted, MarkFetchedOwn, MarkFetchGivenUp, MarkFetchFailed, MarkFetchedCorrupt, MarkFetchedForeign,
 	} {
 		tried[m] = true
 	}

@@ -144,7 +144,7 @@ func TestExemptionsApplyAndAreCounted(t *testing.T) {
 			w := settled(t, 3)
 			excused(w)
 			w.silent()
-			if n := exempt.Applied(w.c.exemptions, e); n != 1 {
+			if n := w.c.exemptions.Applied(e); n != 1 {
 				t.Errorf("it has applied %d times, want once", n)
 			}
 		})

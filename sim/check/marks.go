@@ -240,6 +240,16 @@ const (
 	MarkLeaseVoidAfterTransfer
 	MarkVoteRefusedFresh
 
+	// Entries that have left memory, and are read back.
+	MarkFetchedEvicted
+	MarkFetchedCompacted
+	MarkFetchedOwn
+	MarkFetchGivenUp
+	MarkFetchFailed
+	MarkFetchedCorrupt
+	MarkFetchedForeign
+
+	// A new mark goes last, because the saved progress of a hunt counts pairs of marks by position.
 	MarkCount
 )
 
@@ -461,6 +471,14 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkLeaseBeforeOwnCommit:   {"lease-before-own-commit", "B149", "a leader received a read before it had committed an entry of its term, and so had no lease"},
 	MarkLeaseVoidAfterTransfer: {"lease-void-after-transfer", "", "a leader received a read without a lease because it had asked another replica to take over"},
 	MarkVoteRefusedFresh:       {"vote-refused-fresh", "B145", "a replica rejected a vote request because it had just started"},
+
+	MarkFetchedEvicted:   {"fetched-evicted", "", "a leader read evicted entries after its snapshot for a peer"},
+	MarkFetchedCompacted: {"fetched-compacted", "", "a leader read compacted entries from its backlog for a peer"},
+	MarkFetchedOwn:       {"fetched-own", "", "a replica read evicted entries for its own state machine, after a start"},
+	MarkFetchGivenUp:     {"fetch-given-up", "", "a storage had given up the entries that a peer needed, for lack of space"},
+	MarkFetchFailed:      {"fetch-failed", "", "a read of entries for a peer failed with an error of the disk"},
+	MarkFetchedCorrupt:   {"fetched-corrupt", "", "a read of entries for a peer noticed corrupt segments"},
+	MarkFetchedForeign:   {"fetched-foreign", "", "a storage returned well-formed entries of another history"},
 }
 
 // MarkNames are the names of all marks, as used in summaries and in lists of what a run
@@ -497,16 +515,6 @@ func MarkNamed(name string) (Mark, bool) {
 		}
 	}
 	return 0, false
-}
-
-// Add adds the counts of o to m; a counter that would overflow stays at its maximum.
-func (m *Marks) Add(o *Marks) {
-	for i, n := range o {
-		m[i] += n
-		if m[i] < n {
-			m[i] = 1<<32 - 1
-		}
-	}
 }
 
 // MarshalJSON encodes an object that maps the name of every mark to its count, in the order of the constants.

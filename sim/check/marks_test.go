@@ -95,12 +95,3 @@ func TestMarksJSON(t *testing.T) {
 		t.Errorf("a mark that does not exist: %v", err)
 	}
 }
-
-func TestMarksAdd(t *testing.T) {
-	a, b := Marks{1, 2}, Marks{0, 3, 1<<32 - 2}
-	a.Add(&b)
-	a.Add(&b)
-	if want := (Marks{1, 8, 1<<32 - 1}); a != want {
-		t.Errorf("sum %v, want %v", a, want)
-	}
-}

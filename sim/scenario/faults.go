@@ -7,7 +7,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
-// A FaultKind is a kind of fault that the simulator can inject.
+// A FaultKind is a kind of fault that the simulator can inject. A new kind goes last, because traces and recorded decisions
+// depend on the order.
 type FaultKind uint8
 
 // The kinds of fault. The first seven hit single packets or client data, with the probabilities in [LinkScenario]. The

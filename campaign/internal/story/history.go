@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A history is what a story is chosen from. Each list is in the order of the run.
@@ -100,12 +101,12 @@ type fault struct {
 // A faultKey is what the beginning and the end of a fault have in common.
 type faultKey struct {
 	replica int
-	kind    sim.FaultKind
+	kind    scenario.FaultKind
 	slot    uint64
 }
 
 // onNetwork reports whether the fault affects links, and not a single machine.
-func (f *fault) onNetwork() bool { return f.key.kind < sim.FaultCrash }
+func (f *fault) onNetwork() bool { return f.key.kind < scenario.FaultCrash }
 
 // upTo returns the history up to the turn last.
 func (h *history) upTo(last *turn) history {

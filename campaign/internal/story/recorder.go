@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // A Recorder keeps the latest turnsKept to twice as many turns and losses, and up to landmarksKept earlier elections,
@@ -294,18 +295,18 @@ func (r *Recorder) addFault(e *sim.TraceEvent) {
 		return
 	}
 
-	key := faultKey{e.Replica, sim.FaultKind(e.Field("fault")), e.Field("slot")}
+	key := faultKey{e.Replica, scenario.FaultKind(e.Field("fault")), e.Field("slot")}
 	switch {
 	case e.Kind == sim.TraceFaultEnd:
 		i := slices.IndexFunc(r.faults, func(f *fault) bool { return f.lasts && f.end == nil && f.key == key })
 		if i >= 0 {
 			r.faults[i].end = new(r.now(e))
 		}
-	case key.kind == sim.FaultDiskFail: // The replica is given the error of a sync.
+	case key.kind == scenario.FaultDiskFail: // The replica is given the error of a sync.
 		r.addInput(e)
-	case key.kind == sim.FaultCrash && e.Words[2] == 0: // It hits no replica: the trace shows an upgrade in this way.
+	case key.kind == scenario.FaultCrash && e.Words[2] == 0: // It hits no replica: the trace shows an upgrade in this way.
 		r.faults = append(r.faults, &fault{moment: r.now(e), key: key, text: e.Detail, upgrade: true})
-	case sim.FaultCrash <= key.kind && key.kind <= sim.FaultPowerAll: // Each replica's TraceDown shows it.
+	case scenario.FaultCrash <= key.kind && key.kind <= scenario.FaultPowerAll: // Each replica's TraceDown shows it.
 	default:
 		r.faults = append(r.faults, &fault{moment: r.now(e), key: key, text: FaultText(e), lasts: e.Lasts})
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // collect applies the rules. Among facts of one rank, those that are found first are preferred.
@@ -341,7 +342,7 @@ func (c *causes) followFaults() {
 		if (ended && f.end.serial < since) || (!f.lasts && f.serial < since) {
 			continue
 		}
-		if !f.onNetwork() && f.key.kind != sim.FaultSaveFail && !slices.Contains(replicas, f.key.replica) {
+		if !f.onNetwork() && f.key.kind != scenario.FaultSaveFail && !slices.Contains(replicas, f.key.replica) {
 			continue // It has hit a replica that plays no part. Only failing saves can hit several at once.
 		}
 		if f.text == "" {

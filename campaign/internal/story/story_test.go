@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // tellAt returns the story of a correct run, as if the first event that matches had violated a property with that detail.
@@ -228,7 +229,7 @@ func TestNames(t *testing.T) {
 func TestUpgradeAndFailedTask(t *testing.T) {
 	r := NewRecorder(&sim.Failure{Step: 9, Replica: 0})
 	for _, e := range []sim.TraceEvent{
-		{Step: 1, Kind: sim.TraceFault, Words: [4]uint64{uint64(sim.FaultCrash)}, Detail: "r1 is upgraded"},
+		{Step: 1, Kind: sim.TraceFault, Words: [4]uint64{uint64(scenario.FaultCrash)}, Detail: "r1 is upgraded"},
 		{Step: 9, Kind: sim.TraceFailure, Words: [4]uint64{uint64(sim.Safety)}},
 		{Step: 9, Kind: sim.TraceTask, Words: [4]uint64{uint64(replica.TaskRestore), 7}},
 		{Step: 9, Kind: sim.TraceTask, Words: [4]uint64{uint64(replica.TaskApply), 8}},

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // This file names the things of a story. sentence.go puts them together.
@@ -75,7 +76,7 @@ func membersText(c *core.Configuration) string {
 // FaultText describes the fault that e begins or ends. It leaves out the planned duration, because a fault may end
 // earlier.
 func FaultText(e *sim.TraceEvent) string {
-	kind := sim.FaultKind(e.Field("fault")).String()
+	kind := scenario.FaultKind(e.Field("fault")).String()
 	what := e.Detail
 	if i := strings.LastIndex(what, ", for "); e.Lasts && e.Field("nanos") > 0 && i >= 0 {
 		what = what[:i]

@@ -75,7 +75,7 @@ func (d *Disk) JudgeDamage(damage *Damage, found *replica.Opened, openErr error)
 	startsAfresh := found.Boot == 1 && EndOf(damage.Before).Index == 0
 	mayLoseBothVotes := !damage.OneSector && !damage.Closed
 	if startsAfresh && mayLoseBothVotes {
-		exempt.Note(damage.Exemptions, exempt.DamageLikeFirstStart)
+		damage.Exemptions.Note(exempt.DamageLikeFirstStart)
 		return DamageIntolerable, nil
 	}
 
@@ -113,7 +113,7 @@ func (d *Disk) checkRefusal(damage *Damage, openErr error) error {
 	for _, name := range names {
 		replaceable := strings.HasPrefix(name, "log-") || strings.HasPrefix(name, "snapshot-")
 		if !replaceable && d.firstDifference(damage.Files, name) >= 0 {
-			exempt.Note(damage.Exemptions, exempt.DamageRefused)
+			damage.Exemptions.Note(exempt.DamageRefused)
 			return nil
 		}
 	}
@@ -146,7 +146,7 @@ func (d *Disk) checkUnreportedLoss(damage *Damage, found *replica.Opened) error 
 
 	// No log can tell the last frames from ones that a power loss has cut short.
 	if d.LooksTorn(damage.Files, found) {
-		exempt.Note(damage.Exemptions, exempt.DamageLikeTornWrite)
+		damage.Exemptions.Note(exempt.DamageLikeTornWrite)
 		return nil
 	}
 	return fmt.Errorf("after damage that does not look like a torn write, the storage opens with %s; want %s, or that reported as missing",
@@ -176,7 +176,7 @@ func (d *Disk) checkPrefixKept(damage *Damage, found *replica.Opened) error {
 	replacedBySnapshot := found.Dropped != replica.DropNone
 	segmentRemoved := frames[0].Number != 1
 	if snapshotLost || replacedBySnapshot || segmentRemoved {
-		exempt.Note(damage.Exemptions, exempt.EntriesDiscarded)
+		damage.Exemptions.Note(exempt.EntriesDiscarded)
 		return nil
 	}
 	return fmt.Errorf("the frames of the log are intact up to entry %v, but the storage opens with %s%s",

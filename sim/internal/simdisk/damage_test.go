@@ -61,7 +61,7 @@ func TestLogMayRefuseToOpenOnlyWithoutItsVote(t *testing.T) {
 
 	damage.Files.Put("vote-0", nil)
 	effect, err := d.JudgeDamage(damage, &replica.Opened{}, replica.ErrCorrupt)
-	if effect != DamageIntolerable || err != nil || exempt.Applied(damage.Exemptions, exempt.DamageRefused) != 1 {
+	if effect != DamageIntolerable || err != nil || damage.Exemptions.Applied(exempt.DamageRefused) != 1 {
 		t.Errorf("a refusal with a damaged vote file gives the effect %d, and %v", effect, err)
 	}
 }

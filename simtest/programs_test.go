@@ -2,44 +2,15 @@ package simtest
 
 import (
 	"fmt"
+	"testing"
 
 	"pgregory.net/rapid"
 
-	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Scenarios returns a generator of random scenarios (cluster size, traffic and faults), distributed as in [Seeds].
-// rapid makes every decision, so a failing scenario shrinks towards one without faults. focus is as in [Config].
-// Scenarios panics if focus is invalid.
-func Scenarios(focus string) *rapid.Generator[sim.Scenario] {
-	features, err := sim.ParseFocus(focus)
-	if err != nil {
-		panic("simtest: " + err.Error())
-	}
-	return rapid.Custom(func(t *rapid.T) sim.Scenario {
-		return sim.Draw(choice.FromGenerator(func() byte { return evenByte(t) }), features)
-	})
-}
-
-// evenByte returns a uniformly distributed byte. rapid prefers small numbers, which are the benign decisions, so a
-// scenario made of them would have no faults. Single bits, however, are drawn uniformly.
-func evenByte(t *rapid.T) byte {
-	b := byte(0)
-	for range 8 {
-		b <<= 1
-		if bit.Draw(t, "bit") {
-			b |= 1
-		}
-	}
-	return b
-}
-
-var bit = rapid.Bool()
-
-// A Request is one element of a sequence from [Programs].
-type Request struct {
+// A programRequest is one element of a sequence from programs.
+type programRequest struct {
 	// Ticks is how far log time advances before the request.
 	Ticks   uint64
 	Command kv.Command
@@ -47,11 +18,11 @@ type Request struct {
 	Retry bool
 }
 
-// Programs returns a generator of request sequences for a kv store. A sequence has every kind of command, with and
+// programs returns a generator of request sequences for a kv store. A sequence has every kind of command, with and
 // without sessions, and some retries. It uses so few keys that the commands interact. Apply its requests in order,
 // starting at log index 1.
-func Programs() *rapid.Generator[[]Request] {
-	return rapid.Custom(func(t *rapid.T) []Request {
+func programs() *rapid.Generator[[]programRequest] {
+	return rapid.Custom(func(t *rapid.T) []programRequest {
 		p := programmer{t: t}
 		n := rapid.IntRange(1, 60).Draw(t, "requests")
 		for range n {
@@ -65,7 +36,7 @@ func Programs() *rapid.Generator[[]Request] {
 // its registration, and requests are applied from index 1 on.
 type programmer struct {
 	t        *rapid.T
-	program  []Request
+	program  []programRequest
 	sessions []programSession
 }
 
@@ -75,7 +46,7 @@ type programSession struct {
 }
 
 func (p *programmer) request() {
-	r := Request{Ticks: uint64(rapid.IntRange(0, 3).Draw(p.t, "ticks"))}
+	r := programRequest{Ticks: uint64(rapid.IntRange(0, 3).Draw(p.t, "ticks"))}
 	s := p.session()
 	switch kind := rapid.IntRange(0, 9).Draw(p.t, "kind"); {
 	case kind == 9:
@@ -179,4 +150,43 @@ func (p *programmer) write() kv.TxnWrite {
 		w.Delta = p.delta()
 	}
 	return w
+}
+
+// TestProgramsAreRich: a few hundred programs have every kind of command in
+// them, in sessions and without, and retries.
+func TestProgramsAreRich(t *testing.T) {
+	var requests, inSession, retries, sessions, waits int
+	ops := map[kv.Op]int{}
+	g := programs()
+	for i := range 300 {
+		for _, r := range g.Example(i + 1) {
+			requests++
+			ops[r.Command.Op]++
+			if r.Command.Session != 0 {
+				inSession++
+			}
+			if r.Retry {
+				retries++
+			}
+			if r.Command.Op == kv.OpRegister {
+				sessions++
+			}
+			if r.Ticks != 0 {
+				waits++
+			}
+		}
+	}
+	t.Logf("%d requests: %d in sessions, %d sessions, %d retries, %d after a wait; %v", requests, inSession, sessions, retries, waits, ops)
+	for op, name := range map[kv.Op]string{kv.OpGet: "get", kv.OpPut: "put", kv.OpDelete: "delete", kv.OpAppend: "append",
+		kv.OpIncrement: "increment", kv.OpCompareAndSet: "compare and set", kv.OpPutIfAbsent: "put if absent", kv.OpScan: "scan",
+		kv.OpScanPrefix: "scan prefix", kv.OpDeleteRange: "delete range", kv.OpTxn: "transaction", kv.OpRegister: "register"} {
+		if ops[op]*100 < requests {
+			t.Errorf("%s: %d of %d requests", name, ops[op], requests)
+		}
+	}
+	for what, n := range map[string]int{"in a session": inSession, "retries": retries, "after a wait": waits} {
+		if n*50 < requests {
+			t.Errorf("%s: %d of %d requests", what, n, requests)
+		}
+	}
 }
