@@ -447,6 +447,11 @@ func (r *stepper) equal(a, b any) bool {
 	if m, ok := r.model.(Equaler); ok {
 		return m.Equal(a, b)
 	}
+	return equalStates(a, b)
+}
+
+// equalStates compares the states of a model that is no Equaler.
+func equalStates(a, b any) bool {
 	if v := reflect.ValueOf(a); v.IsValid() && !v.Comparable() {
 		return reflect.DeepEqual(a, b)
 	}

@@ -3,7 +3,7 @@
 // its call and its return (Herlihy and Wing, 1990).
 //
 // Record the operations in a [History], and check it against a [Model] with a [Checker]. [KV] is the model of package
-// kv, and [Register] models a single key of any store. There are two checks:
+// kv, and [Register] models a single key of any store. [FromPorcupine] adapts a porcupine.Model. There are two checks:
 //
 //   - [Checker.Points] is for histories of any size in which the log index of each operation is known, as it is in the
 //     simulator. The indexes give one order of all operations, and Points checks that this order agrees with real time
@@ -32,6 +32,7 @@
 //	kv.go               the model of package kv
 //	kv_store.go         its states, which are versions of one shared store
 //	kv_input.go         the inputs that the store must refuse
+//	porcupine.go        the adapter for porcupine's models, with their partitions
 //	sessions.go         the model of the store's session table
 //
 // Explaining a violation:

@@ -1,0 +1,142 @@
+package linearizability_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+)
+
+// counters is a porcupine model with a counter for each key. An input is a key, which it increments, and the output is the
+// new count, or nil if that is unknown.
+var counters = porcupine.Model{
+	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
+		return groupBy(history, func(op porcupine.Operation) string { return op.Input.(string) })
+	},
+	Init: func() any { return 0 },
+	Step: func(state, _, output any) (bool, any) {
+		count := state.(int) + 1
+		return output.([]byte) == nil || string(output.([]byte)) == fmt.Sprint(count), count
+	},
+	DescribeOperation: func(input, output any) string { return fmt.Sprintf("increment(%s) = %s", input, output) },
+}
+
+func decodeCounter(input, output []byte) (key string, count []byte, err error) {
+	if len(input) == 0 {
+		return "", nil, errors.New("no key")
+	}
+	return string(input), output, nil
+}
+
+func groupBy[T any](all []T, key func(T) string) (groups [][]T) {
+	byKey := map[string][]T{}
+	for _, v := range all {
+		byKey[key(v)] = append(byKey[key(v)], v)
+	}
+	for _, group := range byKey {
+		groups = append(groups, group)
+	}
+	return groups
+}
+
+// increments returns a history in which all keys are incremented at once, in each of three rounds. The answer to the
+// operation wrong is too high.
+func increments(keys int, wrong linearizability.OpID) *linearizability.History {
+	h := new(linearizability.History)
+	for round := 1; round <= 3; round++ {
+		var open []linearizability.OpID
+		for _, key := range rand.New(rand.NewPCG(1, uint64(round))).Perm(keys) {
+			open = append(open, h.Call(key, 0, fmt.Append(nil, "k", key)))
+		}
+		for i, id := range open {
+			switch {
+			case id == wrong:
+				h.Return(id, 0, fmt.Append(nil, round+5))
+			case i == 0:
+				h.GiveUp(id, 0)
+			default:
+				h.Return(id, 0, fmt.Append(nil, round))
+			}
+			h.Wrote(id, uint64(id)+1)
+		}
+	}
+	return h
+}
+
+// Without the partitions, the right history would be illegal, and the search of the wrong one would try 2^40 orders.
+func TestFromPorcupine(t *testing.T) {
+	byEvents := porcupine.Model{
+		PartitionEvent: func(history []porcupine.Event) [][]porcupine.Event {
+			keys := map[int]string{}
+			return groupBy(history, func(e porcupine.Event) string {
+				if e.Kind == porcupine.CallEvent {
+					keys[e.Id] = e.Value.(string)
+				}
+				return keys[e.Id]
+			})
+		},
+		Init: counters.Init,
+		StepContext: func(_ context.Context, state, input, output any) (bool, any) {
+			return counters.Step(state, input, output)
+		},
+		Equal:             func(a, b any) bool { return a == b },
+		Hash:              func(state any) uint64 { return uint64(state.(int)) },
+		DescribeOperation: counters.DescribeOperation,
+	}
+	for name, m := range map[string]porcupine.Model{"operations": counters, "events": byEvents} {
+		t.Run(name, func(t *testing.T) {
+			c := linearizability.NewChecker(linearizability.FromPorcupine(m, decodeCounter))
+			for wrong, want := range map[linearizability.OpID]linearizability.Verdict{-1: linearizability.Ok, 100: linearizability.Illegal} {
+				h := increments(40, wrong)
+				points, err := c.Points(h)
+				if err != nil || points.Verdict != want {
+					t.Errorf("Points returns %+v, %v; want %v", points, err, want)
+				}
+				whole, err := c.Check(h, linearizability.WholeStepsMax)
+				if err != nil || whole.Verdict != want {
+					t.Errorf("Check returns %+v, %v; want %v", whole, err, want)
+				}
+				if wrong >= 0 && (whole.Contradiction.Last != wrong || !strings.Contains(whole.Violation.Text, ") = 8")) {
+					t.Errorf("the report blames operation %d:\n%s", whole.Contradiction.Last, whole.Violation.Text)
+				}
+			}
+		})
+	}
+}
+
+func TestFromPorcupineWithoutPartitions(t *testing.T) {
+	shared := counters
+	shared.Partition = nil
+	c := linearizability.NewChecker(linearizability.FromPorcupine(shared, decodeCounter))
+	for second, want := range map[string]linearizability.Verdict{"2": linearizability.Ok, "1": linearizability.Illegal} {
+		var h linearizability.History
+		h.Return(h.Call(0, 0, []byte("a")), 0, []byte("1"))
+		h.Return(h.Call(0, 0, []byte("b")), 0, []byte(second))
+		if r, err := c.Whole(&h, linearizability.WholeStepsMax); err != nil || r.Verdict != want {
+			t.Errorf("with the answer %s, Whole returns %+v, %v; want %v", second, r, err, want)
+		}
+	}
+}
+
+func TestFromPorcupineGivesNoVerdictAfterAnError(t *testing.T) {
+	drops, panics := counters, counters
+	drops.Partition = func([]porcupine.Operation) [][]porcupine.Operation { return nil }
+	panics.Partition = func([]porcupine.Operation) [][]porcupine.Operation { panic("oops") }
+	for _, c := range []struct {
+		model       porcupine.Model
+		input, says string
+	}{{counters, "", "no key"}, {drops, "a", "into one partition"}, {panics, "a", "oops"}} {
+		var h linearizability.History
+		h.Return(h.Call(0, 0, []byte(c.input)), 0, []byte("1"))
+		r, err := linearizability.NewChecker(linearizability.FromPorcupine(c.model, decodeCounter)).Whole(&h, 100)
+		if err == nil || !strings.Contains(err.Error(), c.says) || r.Verdict != linearizability.Unknown {
+			t.Errorf("got %v, %v; want an error with %q", r.Verdict, err, c.says)
+		}
+	}
+}
