@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/seaworthy-raft/seaworthy/service/internal/worker"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/worker"
 )
 
 // Worker adds a function that runs on one replica at a time, for side effects such as sending mail. It runs on the

@@ -178,7 +178,7 @@ var Limits = []Limit{
 	{Name: "kvserver/internal/httpapi.txnIdle", Min: int64(100 * ms)},
 	{Name: "client.fullPause", Min: int64(200 * ms), Unobserved: true},
 	{Name: "kv/bolt.retryTime", Min: int64(200 * ms), Unobserved: true},
-	{Name: "service/internal/worker.pauseMax", Min: int64(500 * ms)},
+	{Name: "internal/servicekit/worker.pauseMax", Min: int64(500 * ms)},
 
 	{Name: "wal.compressMin", Min: 64},
 	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64"},
