@@ -267,7 +267,7 @@ var refusalNames = [...]string{
 	"unapplied full", "reads full", "timeout", "halted",
 	"leadership is being transferred", "transfer aborted", "no target", "not a voter", "a leader is heard",
 	"no entry of the term committed yet", "a change is pending", "configuration moved on",
-	"nothing changes", "the id is not above all that were ever used", "no such member", "two operations on one replica",
+	"nothing changes", "the id is taken or too low; use one above all earlier ones", "no such member", "two operations on one replica",
 	"no voters would be left", "too many members",
 	"too many voters are silent, cannot store entries or are catching up",
 	"id too far above those used", "disk stalled",

@@ -28,7 +28,7 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 }
 
 // Restore creates a data directory from a backup, for the first replica of a new cluster. That replica is the only
-// member; add others with [Server.Change]. Restore returns the index of the backup's last entry.
+// member; add others with [Server.AddVoter]. Restore returns the index of the backup's last entry.
 //
 // dir must be empty or not exist. cluster must differ from the ID of the cluster that made the backup, because replicas
 // of that cluster may still be running. At the first [Start], the log continues at a much higher index, so that no

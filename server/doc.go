@@ -12,6 +12,7 @@
 // [Server.Submit] replicates a command from any replica, and returns the reply once the leader has applied it; a
 // follower may apply it later. [Server.Propose] does the same, but only on the leader. [Server.SubmitRead] runs a query
 // on any replica, at the consistency [Level] that you choose. Like Submit, it waits for a leader; [Server.Read] does not.
+// [Server.Await] waits until the state satisfies a condition.
 //
 // A write has one of three outcomes:
 //
@@ -22,10 +23,10 @@
 //
 // # Operations
 //
-// [Server.SubmitChange] changes the membership and [Server.SubmitTransfer] transfers leadership. [Server.Backup] and
-// [Restore] copy the state into a new cluster, and [Rescue] recovers from permanent loss of quorum. [Server.Status],
-// [Server.Events] and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch
-// [Server.Done] to learn when it has failed.
+// [Server.AddVoter] and [Server.RemoveMember] change the membership, and [Server.SubmitTransfer] transfers leadership.
+// [Server.Backup] and [Restore] copy the state into a new cluster, and [Rescue] recovers from permanent loss of quorum.
+// [Server.Status], [Server.Events] and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch
+// [Server.Done] to learn when it has failed. Package serverkit adds mutual TLS, metrics, and the routes that kvctl uses.
 //
 // Replicas compare their states while they run; see [Divergence] and [Server.Repair]. To change a state machine's
 // behaviour in a running cluster, implement [replica.Versioned].

@@ -1,6 +1,9 @@
 package server
 
 import (
+	"context"
+
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
 )
@@ -17,4 +20,7 @@ func init() {
 		return &s.config.env
 	}
 	serverenv.BuildsOf = func(server any) serverenv.Builds { return server.(*Server).builds }
+	serverenv.Ensure = func(ctx context.Context, server any, op core.Operation) (core.Configuration, error) {
+		return server.(*Server).forwarder.ensure(ctx, op)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -121,7 +122,7 @@ func ErrorOf(err error) *Error {
 	case errors.Is(err, server.ErrDiverged):
 		e = NewError("diverged", "this replica's state differs from the others'; ask another one, and run kvctl repair")
 		if errors.As(err, &refused) {
-			_, e.Leader = server.SplitAddress(refused.Address)
+			_, e.Leader = SplitAddress(refused.Address)
 		}
 	case errors.Is(err, server.ErrAddress):
 		e = NewError("bad_request", err.Error())
@@ -134,12 +135,17 @@ func ErrorOf(err error) *Error {
 		if refused.Leader == 0 {
 			e = NewError("no_leader", "no replica leads at the moment")
 		}
-		_, e.Leader = server.SplitAddress(refused.Address)
+		_, e.Leader = SplitAddress(refused.Address)
+		e.retry = RetryTime
+	case errors.Is(err, server.ErrNotLeader): // a node of package named that does not serve
+		e = NewError("no_leader", err.Error())
 		e.retry = RetryTime
 	case errors.Is(err, server.ErrClosed):
 		e = NewError("stopped", "this replica has been stopped")
 	case errors.As(err, &refused) && refused.Reason == core.RefusedTooLarge:
 		e = NewError("too_large", "too large")
+	case errors.As(err, &refused) && refused.Reason == core.RefusedUsedID:
+		e = NewError("id_used", strings.TrimPrefix(refused.Error(), "server: refused: "))
 	case errors.As(err, &refused):
 		e = NewError("refused", refused.Reason.String())
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

@@ -115,15 +115,7 @@ func (s *Node) Barrier(ctx context.Context) error {
 }
 
 // CheckState returns the error for a request that reads the state without asking the server, if the replica refuses requests.
-func (s *Node) CheckState() error {
-	switch d := s.Server.Divergence(); {
-	case d.InDoubt:
-		return server.ErrDisputed
-	case d.Stopped:
-		return server.ErrDiverged
-	}
-	return nil
-}
+func (s *Node) CheckState() error { return s.Server.Divergence().Err() }
 
 // WithLeader repeats a read for as long as it is refused for lack of a leader.
 func (s *Node) WithLeader(ctx context.Context, read func() error) error {

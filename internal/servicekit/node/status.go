@@ -133,7 +133,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		keys, bytes, quota = s.Store(ctx)
 	}
 	both, _ := s.Server.Address()
-	peers, clients := server.SplitAddress(both)
+	peers, clients := SplitAddress(both)
 	var samples []Sample
 	if detail == WithActivity {
 		samples = s.activity.recent()

@@ -110,7 +110,12 @@ func (s *Store) Listen(l net.Listener, peers bool) net.Listener {
 	if !s.HasTLS() {
 		return l
 	}
-	return tls.NewListener(l, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	return tls.NewListener(l, s.ServerConfig(peers))
+}
+
+// ServerConfig returns the configuration of Listen, which follows the files. The replica must use TLS.
+func (s *Store) ServerConfig(peers bool) *tls.Config {
+	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		c := s.TLS()
 		if peers {
 			c.SessionTicketsDisabled = true // a resumed session would outlive the CA that vouched for it
@@ -118,7 +123,7 @@ func (s *Store) Listen(l net.Listener, peers bool) net.Listener {
 			c.ClientAuth, c.NextProtos = tls.NoClientCert, []string{"http/1.1"}
 		}
 		return c, nil
-	}})
+	}}
 }
 
 // TLS returns the configuration for a new connection to another replica, as of the current files, or nil without TLS.
@@ -171,6 +176,12 @@ func (s *Store) Status() Status {
 		status.CertificateExpiry, status.CAExpiry = s.identity.pair.Leaf.NotAfter, s.identity.caExpiry
 	}
 	return status
+}
+
+// Expiry returns the Status in the form that the metrics take.
+func (s *Store) Expiry() (certificate, ca time.Time, valid bool) {
+	status := s.Status()
+	return status.CertificateExpiry, status.CAExpiry, status.Problem == nil
 }
 
 // CheckServes returns an error if no peer that dials host can accept the certificate in use, whichever CAs it trusts, until the

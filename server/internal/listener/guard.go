@@ -13,8 +13,9 @@ import (
 )
 
 // remedy ends each refusal.
-const remedy = "Use a listener from tls.NewListener with ClientAuth: tls.RequireAndVerifyClientCert, and a Dial that presents a " +
-	"certificate. If only trusted machines can connect, or your own listener authenticates peers, set TrustNetwork: true instead"
+const remedy = "Call serverkit.MutualTLS(&config, certFile, keyFile, caFile) before Start, or use a TLS listener with ClientAuth: " +
+	"tls.RequireAndVerifyClientCert and a Dial that presents a certificate. " +
+	"If only trusted machines can connect, or your own listener authenticates peers, set TrustNetwork: true instead"
 
 const notSecure = "does not use TLS, or its wrapper neither embeds it nor has its method ConnectionState. "
 

@@ -19,7 +19,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/origin"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // Handler serves the HTTP clients of one replica. Add all routes before the first request.
@@ -142,7 +141,7 @@ func (h *Handler) checkOrigin(q *http.Request) error {
 	hosts := slices.Clone(h.node.Hosts)
 	status, _ := h.node.Server.Status(q.Context()) // a stopped replica has no members
 	for _, m := range status.Configuration.Members {
-		_, client := server.SplitAddress(m.Address)
+		_, client := node.SplitAddress(m.Address)
 		hosts = append(hosts, client)
 	}
 	return origin.CheckOpen(q, hosts)
