@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/serverkit"
+)
+
+// skewedCounter adds one for each command, and its skew once.
+type skewedCounter struct {
+	sum  uint64
+	skew atomic.Uint64
+}
+
+func (c *skewedCounter) Apply(_, _ uint64, _, reply []byte) []byte {
+	c.sum += 1 + c.skew.Swap(0)
+	return reply
+}
+
+func (c *skewedCounter) Query(_, reply []byte) []byte { return fmt.Append(reply, c.sum) }
+func (c *skewedCounter) Snapshot() io.WriterTo        { return strings.NewReader(fmt.Sprint(c.sum)) }
+func (c *skewedCounter) Digest() uint64               { return c.sum }
+
+func (c *skewedCounter) Restore(r io.Reader) error {
+	_, err := fmt.Fscan(r, &c.sum)
+	return err
+}
+
+// Every administrative command works with a program that has only package server and serverkit.Admin.
+func TestAdministerAProgramOnServer(t *testing.T) {
+	testsize.Slow(t)
+	t.Parallel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var peers [4]net.Listener
+	var webs [4]*httptest.Server
+	var members []core.Member
+	var at []string
+	for i := range peers {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		must(err)
+		peers[i] = l
+		webs[i] = httptest.NewUnstartedServer(nil)
+		at = append(at, webs[i].Listener.Addr().String())
+		members = append(members, core.Member{ID: core.ReplicaID(i + 1), Address: l.Addr().String() + " " + at[i]})
+	}
+	var counters [4]skewedCounter
+	var servers [4]*server.Server
+	for i, m := range members {
+		c := server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Address: m.Address, Machine: &counters[i], Listener: peers[i],
+			CompareInterval: 50 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
+		if m.ID <= 3 {
+			c.Founding = members[:3]
+		}
+		s, err := server.Start(c)
+		must(err)
+		defer s.Close()
+		servers[i] = s
+		webs[i].Config.Handler = serverkit.Admin(s, nil)
+		webs[i].Start()
+		defer webs[i].Close()
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	await := func(code int, text string, args ...string) {
+		t.Helper()
+		for {
+			got, output := kvctl(t, append([]string{"--at", strings.Join(at[:3], ",")}, args...)...)
+			if got == code && strings.Contains(output, text) {
+				return
+			} else if ctx.Err() != nil {
+				t.Fatalf("kvctl %s: exit code %d: %s", args, got, output)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+	await(0, "replica 2 leads", "transfer", "2")
+	await(0, "has applied entry", "barrier", "--all")
+
+	counters[2].skew.Store(1)
+	_, err := servers[0].Submit(ctx, nil)
+	must(err)
+	await(exitFailed, "run 'kvctl repair 3'", "status")
+	await(0, "replica 3 is repaired", "repair", "3")
+	await(0, "follower", "status")
+	if r, err := servers[2].SubmitRead(ctx, nil, server.Linearizable); err != nil || string(r.Reply) != "1" {
+		t.Errorf("the repaired replica has %s (%v)", r.Reply, err)
+	}
+
+	await(0, "saved up to entry", "snapshot")
+	backup := filepath.Join(t.TempDir(), "backup")
+	await(0, "bytes in", "backup", backup)
+	await(0, "", "check-backup", backup)
+	file, err := os.Open(backup)
+	must(err)
+	defer file.Close()
+	_, err = server.Restore(t.TempDir(), 2, members[0], file)
+	must(err)
+
+	await(0, "learner", "members", "add", "--learner", "4", peers[3].Addr().String(), at[3])
+	await(0, at[3], "members", "update", "4", peers[3].Addr().String(), at[3])
+	await(0, "", "members", "promote", "4")
+	await(0, "4        voter", "members")
+	await(0, "1        learner", "members", "demote", "1")
+	await(0, "", "members", "remove", "4")
+	await(exitFailed, "the next free one is 5", "members", "add", "4", peers[3].Addr().String(), at[3])
+}
