@@ -10,7 +10,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 )
 
 // Backup streams a backup of the whole store to w, and returns the number of bytes written. The backup includes every

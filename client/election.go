@@ -6,8 +6,8 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 )
 
 // Campaign takes part in the leader election with the given name, which is a lock. Each time that this client wins, it

@@ -1,6 +1,6 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/progress"
+import "github.com/seaworthy-raft/seaworthy/core/internal/progress"
 
 // The backlog: compacted entries that a leader keeps in storage for its lagging peers. It needs Config.Fetches.
 //

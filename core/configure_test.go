@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 func ticksOf(r *testReplica, election, heartbeat uint32, everywhere bool) Settings {

@@ -1,6 +1,6 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/progress"
+import "github.com/seaworthy-raft/seaworthy/core/internal/progress"
 
 // This file lets a model checker decide when timers expire. A host that serves clients needs none of it.
 

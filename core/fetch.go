@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // Reading entries back from storage; see stored.go. A leader holds one page of them for each peer that lags behind the

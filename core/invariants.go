@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // CheckInvariants returns an error if the replica's state is inconsistent. It checks one replica at one moment; the

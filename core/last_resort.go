@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // The last resort of a leader that is about to lose its quorum.

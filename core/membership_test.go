@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // change asks the leader l for a change and returns why it was refused.

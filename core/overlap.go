@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // A read that arrives during a ReadIndex round waits for that round and then for its own. InputOverlapReads begins the

@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // Linearizable reads with ReadIndex (dissertation §6.4). The leader records its commit index and confirms with a round

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/corescript"
+	"github.com/seaworthy-raft/seaworthy/verify/corescript"
 )
 
 var update = flag.Bool("update", false, "write what the scripts in testdata put out into them")

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 func (w *walk) oneIn(n uint64) bool { return w.rng.below(n) == 0 }

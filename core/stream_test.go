@@ -3,7 +3,7 @@ package core
 import (
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
 )
 
 // streamingCluster has a leader that has sent a peer the first chunk of a snapshot of 100 chunks. The peer receives no chunk,

@@ -1,6 +1,6 @@
 package core
 
-import "github.com/seaworthy-raft/seaworthy/core/progress"
+import "github.com/seaworthy-raft/seaworthy/core/internal/progress"
 
 // A snapshot that cannot be read is replaced by a new one, which the host takes from its state machine. Storage accepts
 // only a later snapshot, so in an idle cluster the leader appends a no-op for it. A follower asks for that with

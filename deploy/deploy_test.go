@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // build builds kvd and kvctl with the command in the Dockerfile, and returns their directory. That static

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/btree"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // countingEngine is an engine that counts the records that it is asked to touch.

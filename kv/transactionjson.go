@@ -3,7 +3,7 @@ package kv
 import (
 	"errors"
 
-	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/input/strictjson"
 )
 
 // txn is a transaction: if all conditions hold, the reads are answered and then the writes are done.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cputime"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/confirm"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/register"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/search"

@@ -3,7 +3,7 @@ package progsim
 import (
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
 )
 
 // A Checker watches the program during one seed, and reports violations to [World.Failf]. A hosttest.Cluster is one.

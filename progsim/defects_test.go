@@ -19,11 +19,11 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
 

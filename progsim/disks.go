@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/powerloss"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/program"
 )
 
 // mount gives a machine its disk, before the first boot. The client has none, so its files take no time and never fail.

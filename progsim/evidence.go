@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/symptom"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/symptom"
 )
 
 // A machine that cannot start keeps restarting until the faults have ended. By the time that the run fails, its timeline

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/program"
 )
 
 // With turns on kinds of fault that are off by default. Call it at the start of setup.

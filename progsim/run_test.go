@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 func TestWhatUsersSee(t *testing.T) {

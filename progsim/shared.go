@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
 )
 
 // All machines share the package variables, and those survive a kill. A semaphore in such a variable loses the tokens of a

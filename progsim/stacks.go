@@ -29,7 +29,7 @@ func here() place {
 // plumbing matches the functions of the simulation, and the standard ones through which a program reaches it.
 // Repeat and Eventually are never inlined, because their closures would then be named after the caller.
 var plumbing = regexp.MustCompile(`^((runtime|runtime/debug|sync|time|context|os|io|io/ioutil|bufio|fmt|net|syscall|internal/.*|golang\.org/x/sys/unix)\.|` +
-	`github\.com/seaworthy-raft/seaworthy/(progsim\.|internal/verify/(kernel|streams|engine|powerloss)\.))`)
+	`github\.com/seaworthy-raft/seaworthy/(progsim\.|internal/engine[./]))`)
 
 // callers returns the current stack.
 func callers() []uintptr {

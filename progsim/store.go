@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
 )
 
 // Store connects [CheckStore] to a key-value store whose handle has the type DB. The functions are called one at a time,

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
 

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/streams"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // flaky fails ReadSnapshot on demand.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/host/audit"
 )
 
 // countingObserver counts the replies and the membership changes that it is shown.

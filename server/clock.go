@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 // clock measures the time since startup, including time in which the machine was suspended. Go's monotonic clock

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 // DiskUsage describes the space of a data directory, together with Config.SnapshotDir.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 )
 
 func init() {

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/host/cause"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/journal"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/host/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
 )
 
 // Measures holds a replica's latency histograms and counters, accumulated since it started. They are safe for

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 )
 
 // Between distant replicas, a read does not wait until the ReadIndex round before it has ended; see

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/host/cause"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 

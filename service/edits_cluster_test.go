@@ -21,12 +21,12 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 )
 

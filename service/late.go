@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 )
 
 // This file keeps a slow minority from setting the pace of a poll. A question shares its connection with the log, so a member

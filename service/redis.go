@@ -9,8 +9,8 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/resp"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 	"github.com/seaworthy-raft/seaworthy/service/internal/values"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 	"github.com/seaworthy-raft/seaworthy/netsim"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // A replica adapts to faults: it takes its disk for slow, narrows a window, or delays a retry. One that never reverts is still

@@ -3,7 +3,7 @@ package sim
 import (
 	"cmp"
 
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // The calm, the last phase of a run, commits one entry after another until no member shows an effect of the faults. This file

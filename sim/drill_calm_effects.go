@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // This file defines when a cluster is normal, for drill_calm_normal.go: no running member shows an effect of the faults, neither

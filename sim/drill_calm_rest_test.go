@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 )
 
 func TestCalmFindsSurplusSegmentFiles(t *testing.T) {

@@ -3,8 +3,8 @@ package sim
 import (
 	"fmt"
 
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // This file checks propertyExpiry. A state machine may have a timer: a deadline in log time, at which it has something to do.

@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 )
 
 // The recovery after the faults may succeed without an election, if the last leader has survived. The two drills of this file

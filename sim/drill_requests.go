@@ -6,9 +6,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A leader that ignores a request for a snapshot or a transfer violates no safety property, and clients do not notice. So the

@@ -4,10 +4,10 @@ import (
 	"math/bits"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // This file has the steps from which the drills and the calm are built: to wait, to send a request, and to choose a replica.

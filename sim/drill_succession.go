@@ -7,9 +7,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A leader that sends every entry five times is still correct, so no other check notices it. This drill checks propertyWaste

@@ -3,8 +3,8 @@ package sim
 import (
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 

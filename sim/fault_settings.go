@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // settings is the driver that reconfigures running replicas. A change of timeouts takes two rounds. In the first, every

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 

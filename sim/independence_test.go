@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // The checks take their rules from package spec. Of the protocol's packages they may call only what observes a core or
@@ -28,7 +28,7 @@ func TestChecksDoNotCallTheRulesThatTheyJudge(t *testing.T) {
 			calls++
 			if !strings.Contains(fn.FullName(), "core.Raft)") && fn.Pkg().Name() != "digest" &&
 				!slices.Contains(allowed, fn.Name()) {
-				t.Errorf("%v: a check calls %s; restate the rule in sim/internal/spec", use, fn.FullName())
+				t.Errorf("%v: a check calls %s; restate the rule in internal/check/spec", use, fn.FullName())
 			}
 		}
 	}

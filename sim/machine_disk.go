@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/shortread"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/shortread"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 

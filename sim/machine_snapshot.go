@@ -7,8 +7,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/compressed"
-	"github.com/seaworthy-raft/seaworthy/internal/shortread"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/compressed"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/shortread"
 )
 
 // Snapshot implements replica.StateMachine. Two replicas in the same state produce different bytes, which is allowed,

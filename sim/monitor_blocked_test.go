@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 )
 
 func TestBlockedReplicaMustSaySo(t *testing.T) {

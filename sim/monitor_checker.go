@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )

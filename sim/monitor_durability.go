@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // An acknowledgement from the disk may arrive after the replica has overwritten what it covers. If the replica credits

@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 

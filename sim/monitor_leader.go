@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // A steadyLeader is the leader that a healed cluster must keep. It is settled once all running members have followed

@@ -3,7 +3,7 @@ package sim
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // This file watches a learner, and fills in the learnerRecord by which monitor_promotions.go judges its promotion. The record

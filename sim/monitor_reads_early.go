@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 )
 
 // A replica that refused every read with RefusedTimeout at once would meet the bounds of monitor_reads.go. This file has the

@@ -2,8 +2,8 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // This file checks that a leader steps down only for a cause (propertyLeaderKept), in a Strict scenario. A needless step-down

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 )
 
 // This file checks when a leader begins and ends its snapshot transfers (propertySnapshotProgress). Here a transfer is always

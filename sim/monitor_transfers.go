@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // This file checks the stages of a leadership transfer (dissertation §3.10), in a Strict scenario. A transfer that stalls

@@ -3,8 +3,8 @@ package sim
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // A host owns a write until it completes it, and a real one appends it some time after Submit. The simulator appends at

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/compressed"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/compressed"
 	"github.com/seaworthy-raft/seaworthy/wal"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A replicaPhase combines a replica's role with the operations that it has in progress. As a trigger, it aims faults and

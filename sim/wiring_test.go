@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // family returns the part of the package that a file belongs to.
@@ -46,7 +46,7 @@ func TestEngineUsesOnlyInterfaces(t *testing.T) {
 		use := fset.Position(id.Pos())
 		from := family(use.Filename)
 		if fn, ok := obj.(*types.Func); ok && from == "engine" && fn.Name() != "Standings" &&
-			strings.Contains(fn.FullName(), "sim/check.Checker)") {
+			strings.Contains(fn.FullName(), "internal/check.Checker)") {
 			t.Errorf("%v: the engine calls Checker.%s; call it from a monitor", use, fn.Name())
 		}
 		if obj.Pkg() != pkg {

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
 var diagnosisPage = template.Must(template.New("diagnosis").Parse(`<!doctype html>

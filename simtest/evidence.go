@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/exercised"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exercised"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
 // evidence is what the seeds of a test have verified.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/testseeds"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )

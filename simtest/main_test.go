@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // TestMain lowers the default sizes, unless tests run at full size. SEAWORTHY_SEEDS and -rapid.checks override that.

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
-	"github.com/seaworthy-raft/seaworthy/internal/textfile"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
+	"github.com/seaworthy-raft/seaworthy/internal/check"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/testseeds"
+	"github.com/seaworthy-raft/seaworthy/internal/input/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // A regression is a run that once failed, stored in a JSON file as a seed, or as a tape with its scenario. When the

@@ -2,7 +2,7 @@ package wal
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

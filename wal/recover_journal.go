@@ -1,7 +1,7 @@
 package wal
 
 import (
-	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

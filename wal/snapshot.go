@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/sticky"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/sticky"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/compressed"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/compressed"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
 )

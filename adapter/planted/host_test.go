@@ -12,7 +12,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"github.com/seaworthy-raft/seaworthy/adapter/dragonboat/smtest"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/printed"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/printed"
 )
 
 // fromHost returns what a state machine with the bug takes from its host.

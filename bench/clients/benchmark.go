@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 // benchmarkTests are the redis-benchmark tests whose commands the store supports.

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/rueidis"
 	"github.com/valkey-io/valkey-go"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 // goClients are written in Go.

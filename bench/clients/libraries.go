@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 //go:embed lock.py

@@ -30,7 +30,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 func main() {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cputime"
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 )
 
 // startTime is how long a cluster may take to elect a leader.

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 )
 
 // This file measures goodput with a slow leader: the writes that succeed within their deadline, against those offered.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
 )
 
 // network is the distance between any two replicas. The zero value is the loopback interface without a proxy.

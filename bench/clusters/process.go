@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
-	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
 )
 
 // The roles of this program's child processes.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 )
 
 // credentials are the files with which all replicas of a cluster authenticate each other. The zero value means plain

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 // store is one side of the comparison with etcd.

@@ -33,7 +33,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 // lab holds the settings of a run.

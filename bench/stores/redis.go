@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/bench/report"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/gocmd"
 )
 
 // The last release, which the comparison with etcd measures too.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 const replicas = 3

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
 )
 
 // Usage errors exit with code 2 and point to the help. Problems with the bank exit with 1. All are reported before

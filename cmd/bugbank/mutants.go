@@ -16,11 +16,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/campaign/mutation"
-	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
-	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/pool"
+	"github.com/seaworthy-raft/seaworthy/verify/mutation"
+	"github.com/seaworthy-raft/seaworthy/verify/mutation/mutant"
 )
 
 // mutate instruments the module in the current directory or, unless since is empty, what has changed in dirs since that

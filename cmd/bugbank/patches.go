@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/patchset"
+	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
+	"github.com/seaworthy-raft/seaworthy/verify/patchset"
 )
 
 // selectPatches returns the named IDs, or those of all files ID.patch in dir if there are no names.

@@ -16,11 +16,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/patchset"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
+	"github.com/seaworthy-raft/seaworthy/verify/patchset"
+	"github.com/seaworthy-raft/seaworthy/verify/server/worker"
 )
 
 type serverOptions struct {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/patchset"
+	"github.com/seaworthy-raft/seaworthy/verify/patchset"
 )
 
 func TestSampleIsStable(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/ids"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 )
 
 // call sends a request, and decodes the response into v. With --json it prints the response instead.

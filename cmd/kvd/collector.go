@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
 )
 
 // By default Go lets the heap double between collections, because it assumes that a collection costs in proportion to

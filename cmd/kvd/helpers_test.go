@@ -10,7 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

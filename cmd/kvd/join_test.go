@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 )
 
 // started is a run of the command start.

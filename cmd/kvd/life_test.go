@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // programs holds the binaries of kvd and kvctl, and their working directory.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/nginx"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/nginx"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 

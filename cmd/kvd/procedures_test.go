@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // site stands in for the machines in the manual's procedures. Their addresses and directories are mapped to this machine.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 )
 
 // A setting keeps its meaning or is refused, and --print-config refuses whatever a start would.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/gocmd"
+	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
 )
 
 // buildMissing builds, in dir, the programs that the flags do not name as binaries. Their wall clocks jump.

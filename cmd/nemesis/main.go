@@ -18,11 +18,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/output"
-	"github.com/seaworthy-raft/seaworthy/nemesis"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/verify/nemesis"
 )
 
 // Exit codes.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/linearizability/recorded"
 )

@@ -10,9 +10,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/textfile"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/corescript"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/explore"
+	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
+	"github.com/seaworthy-raft/seaworthy/verify/corescript"
+	"github.com/seaworthy-raft/seaworthy/verify/explore"
 )
 
 // scriptKiBMax bounds the script of --from.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // A binary that runs outside the checkout, and is not in PATH, prints a replay command that works there.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/output"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
 )
 
 // The commands replay, shrink and report also accept what simrun server and simrun program have saved.

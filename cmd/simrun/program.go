@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	progtest "github.com/seaworthy-raft/seaworthy/internal/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
 )
 
 func (p *program) programCommands() *cobra.Command {

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
 const (
-	earlierRecording = "../../recording/testdata/v0.8.0/lost-disk.rec"
-	currentRecording = "../../recording/testdata/v0.11.0/last-resort.rec"
+	earlierRecording = "../../internal/host/recording/testdata/v0.8.0/lost-disk.rec"
+	currentRecording = "../../internal/host/recording/testdata/v0.11.0/last-resort.rec"
 )
 
 func TestReplayOfAnEarlierRecordingClaimsNothing(t *testing.T) {

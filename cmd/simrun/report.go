@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/output"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/fateline"
 )
 
 func (p *program) report() *cobra.Command {

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/verify/server/worker"
 )
 
 func (p *program) server() *cobra.Command {

@@ -1,6 +1,6 @@
 package main
 
-import "github.com/seaworthy-raft/seaworthy/campaign"
+import "github.com/seaworthy-raft/seaworthy/internal/hunt"
 
 // keptSmall returns the shrunk run in dir and the number of attempts that produced it. It returns nil unless that run
 // was derived from failed and still fails.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
 // terminal returns w as a file, and whether it is a terminal.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/output"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
 // The default number of runs for shrinking a plan: during a hunt, and on request.

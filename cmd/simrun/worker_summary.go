@@ -9,12 +9,12 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	progtest "github.com/seaworthy-raft/seaworthy/internal/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/verify/server/worker"
 )
 
 // workerSummaryLine is the last line of a hunt with workers and --json. Its fields are those of campaign.SummaryLine.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/ids"
-	"github.com/seaworthy-raft/seaworthy/core/quorum"
+	"github.com/seaworthy-raft/seaworthy/core/internal/quorum"
 	"pgregory.net/rapid"
 )
 

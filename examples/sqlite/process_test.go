@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 

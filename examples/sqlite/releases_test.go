@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 )
 
 // Each archive in testdata was written by a release (see record.sh there). It has the data directory of a sole voter,

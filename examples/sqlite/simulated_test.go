@@ -16,7 +16,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 	"github.com/seaworthy-raft/seaworthy/service"
 )

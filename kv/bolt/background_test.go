@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/kvtest"
 )

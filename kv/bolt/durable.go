@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

@@ -1,5 +1,5 @@
 package bolt
 
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 
 func init() { testsize.UseFewChecksIfQuick() }

@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 	"unicode/utf16"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // staleRead has the same violation in each format, in lines 2 and 3 or in lines 2 to 5.

@@ -1,6 +1,6 @@
 package multiraft
 
-import "github.com/seaworthy-raft/seaworthy/internal/audit"
+import "github.com/seaworthy-raft/seaworthy/internal/host/audit"
 
 // registerBudgets lets a simulation check, through the trail of any replica, that the host gives back what it takes.
 func (h *Host) registerBudgets(trail *audit.Trail) {

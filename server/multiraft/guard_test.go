@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

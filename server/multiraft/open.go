@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 
-	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/host/journal"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/records"
 )
 

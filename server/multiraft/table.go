@@ -13,9 +13,9 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/journal"
-	"github.com/seaworthy-raft/seaworthy/internal/resources"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"

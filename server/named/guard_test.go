@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 )
 
 func TestPlainPeersNeedATrustedNetwork(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/statuspage"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 	"github.com/seaworthy-raft/seaworthy/server/serverkit"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

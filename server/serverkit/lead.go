@@ -3,7 +3,7 @@ package serverkit
 import (
 	"context"
 
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/worker"
 	"github.com/seaworthy-raft/seaworthy/server"

@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 )
 
 // workerVariable is set in the process that runAlone starts.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 func TestExactRunsRepeat(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/testseeds"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
 

@@ -1,6 +1,6 @@
 package servicetest
 
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 
 func init() {
 	testsize.UseSmallSegments()

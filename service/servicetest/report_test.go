@@ -15,8 +15,8 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/printed"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/printed"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/input/strictjson"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // TestMain keeps this module's own go test quick. You do not need it in your copy of lock_test.go.

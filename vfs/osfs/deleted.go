@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/unlinked"
+	"github.com/seaworthy-raft/seaworthy/internal/host/unlinked"
 )
 
 // ErrDeleted means that a file has lost its last name while it was open. Unix still syncs such a file without an error,

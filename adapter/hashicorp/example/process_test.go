@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
 	"github.com/seaworthy-raft/seaworthy/server/named"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seaworthy-raft/seaworthy/adapter/hashicorp/fsmtest"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/printed"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/printed"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/gocmd"
 )
 
 var libraryRequirement = regexp.MustCompile(regexp.QuoteMeta(module) + ` (v\S+)`)

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
-	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
 )
 
 // hostRole is the role of a child process. The hosts of earlier releases get the same role, place and orders, and send

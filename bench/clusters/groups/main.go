@@ -26,7 +26,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
 	"github.com/seaworthy-raft/seaworthy/bench/report"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
 )
 
 const (

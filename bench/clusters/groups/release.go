@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/gocmd"
 )
 
 // releases maps the names that -only accepts for earlier releases to their commits.

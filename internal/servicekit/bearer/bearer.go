@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/internal/host/address"
 )
 
 // Exposes reports whether a request to u would carry its token to another machine in clear text. That holds only for a

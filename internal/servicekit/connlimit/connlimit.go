@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
 )
 
 // Max returns the number of client connections that the process's descriptor limit leaves after a reserve.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/connlimit"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/origin"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"

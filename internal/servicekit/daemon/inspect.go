@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/sticky"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/sticky"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/textfile"
+	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 )
 
 const (

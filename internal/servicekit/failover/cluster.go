@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 )
 
 // pin identifies the cluster that a client has reached. Each part is empty until a response has named it.

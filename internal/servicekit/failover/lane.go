@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 )
 
 // An HTTP exchange costs far more than the command in it, so concurrent commands for one replica travel as a batch. That

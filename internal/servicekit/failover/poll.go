@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 )
 
 // Poll is like Send for a read that a replica may hold before it answers. It adds the parameter wait, which it shortens

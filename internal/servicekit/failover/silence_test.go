@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 )
 
 // slowLink delivers 1 KiB in 40 ms to each connection, and nothing once it has delivered bytesMax.

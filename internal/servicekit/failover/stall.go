@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 )
 
 // A backup or a snapshot takes as long as the store is large, so it has no fixed timeout. Instead, whenever the replica

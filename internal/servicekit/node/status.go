@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/internal/textfile"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
+	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 )
 
 // Files names the files of a replica's secrets. An empty name means that the replica has no such secret.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/resp"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/resp"
 )
 
 var testLimits = Limits{Steps: 1_000_000, Time: time.Hour, Bytes: 2 << 20}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/host/cause"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

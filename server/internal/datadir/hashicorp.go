@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 // hashicorpSnapshot matches the directories of hashicorp/raft's FileSnapshotStore: term, index and Unix time in milliseconds.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 

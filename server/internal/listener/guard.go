@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/internal/host/address"
 )
 
 // remedy ends each refusal.

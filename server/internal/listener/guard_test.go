@@ -8,7 +8,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 )
 
 func listen(t *testing.T) net.Listener {

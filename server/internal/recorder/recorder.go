@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/recording"
+	"github.com/seaworthy-raft/seaworthy/internal/host/recording"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 const (

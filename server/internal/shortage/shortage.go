@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cause"
-	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/host/cause"
+	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 

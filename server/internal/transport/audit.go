@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/host/audit"
 )
 
 // Audit checks the bookkeeping for a simulation, and returns the work that no goroutine is going to do, or "". It may be

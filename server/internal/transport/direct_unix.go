@@ -6,8 +6,8 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 // socketWriter is the directWriter of a TCP connection.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // The drawn cases are the same in each run, unless -rapid.seed chooses others.

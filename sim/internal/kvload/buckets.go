@@ -3,8 +3,8 @@ package kvload
 import (
 	"strconv"
 
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // sharedBucket is the bucket that all clients use. Every bucket operation is a command or query of the store, so the

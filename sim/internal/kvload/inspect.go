@@ -3,10 +3,10 @@ package kvload
 import (
 	"errors"
 
+	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // This file has the methods through which package sim inspects and steers the workload, except for Watch.

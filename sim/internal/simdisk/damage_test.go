@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/exempt"
+	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

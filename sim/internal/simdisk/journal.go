@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
-	"github.com/seaworthy-raft/seaworthy/internal/journal/tailstore"
+	"github.com/seaworthy-raft/seaworthy/internal/host/journal/tailstore"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/logtail"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // Changes asks a copy of a leader for each single operation that does not fit its configuration: to add an ID that has

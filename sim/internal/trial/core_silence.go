@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // trySilence checks that a replica that receives nothing forgets its leader and, if it may campaign, starts one round

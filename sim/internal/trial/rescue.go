@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // tryRescue assumes that all other replicas are lost. After a rescue and a power loss, this replica must lead alone and

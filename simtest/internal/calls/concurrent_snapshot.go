@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing/iotest"
 
-	"github.com/seaworthy-raft/seaworthy/internal/shortread"
+	"github.com/seaworthy-raft/seaworthy/internal/snapio/shortread"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/dirimage"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/rebuilt"
 )
 

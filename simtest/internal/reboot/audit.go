@@ -7,8 +7,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
 )
 
 // This file finds the writes that no power loss could undo, because a test that missed them would pass.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/powerloss"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/rebuilt"
 )
 

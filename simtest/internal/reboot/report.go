@@ -76,7 +76,7 @@ func differences(got, want []fact) string {
 // plumbing matches the functions of the test, and the standard ones through which a state machine reaches its files.
 var plumbing = regexp.MustCompile(`^((runtime|runtime/\w+|sync|time|testing|testing/synctest|os|io|io/ioutil|bufio|bytes|fmt|syscall|` +
 	`encoding/\w+|internal/.*|golang\.org/x/sys/unix)\.|panic$|github\.com/seaworthy-raft/seaworthy/(simtest|simtest/internal/reboot|` +
-	`internal/verify/\w+|replica|adapter/(hashicorp|hashicorp/fsmtest|dragonboat/smtest|internal/lent))\.)`)
+	`internal/engine(/\w+)?|replica|adapter/(hashicorp|hashicorp/fsmtest|dragonboat/smtest|internal/lent))\.)`)
 
 // sourceOf names the state machine's functions in a stack from runtime.Callers, innermost first. The innermost ones of a
 // deep stack belong to a database, and the outermost ones to the user.

@@ -17,9 +17,9 @@ import (
 	"unicode"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/powerloss"
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/powerloss"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/rebuilt"
 )

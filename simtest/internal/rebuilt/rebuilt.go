@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
 )
 
 // A Theme is a set of faults, with a subtest of its own.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 // IsVacant reports whether dir is absent, or holds nothing but retained backups.

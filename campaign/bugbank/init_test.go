@@ -1,8 +1,0 @@
-package bugbank
-
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
-
-func init() {
-	testsize.CollectLessOften()
-	testsize.UseFewChecksIfQuick()
-}

@@ -1,5 +1,0 @@
-package campaign
-
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
-
-func init() { testsize.CollectLessOften() }

@@ -1,5 +1,0 @@
-package story
-
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
-
-func init() { testsize.CollectLessOften() }

@@ -1,5 +1,0 @@
-package report
-
-import "github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
-
-func init() { testsize.CollectLessOften() }

@@ -1,0 +1,5 @@
+package report
+
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+
+func init() { testsize.CollectLessOften() }

@@ -1,0 +1,5 @@
+package shrink
+
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+
+func init() { testsize.CollectLessOften() }

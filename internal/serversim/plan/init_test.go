@@ -1,0 +1,5 @@
+package plan
+
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+
+func init() { testsize.CollectLessOften() }

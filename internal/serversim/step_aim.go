@@ -1,0 +1,87 @@
+package serversim
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+)
+
+// aimTime is how long a step waits for its moment.
+const aimTime = 2 * time.Second
+
+// strike injects a fault: at once, or at its moment if that comes in time.
+func (w *World) strike(planned plan.Step) {
+	if !plan.Frequent(planned.On) {
+		w.rushClients()
+	}
+	s := w.NewStep(planned)
+	if s.On == "" {
+		s.Run()
+		return
+	}
+
+	site := engine.AnySite
+	if plan.Frequent(s.On) || s.Target != plan.Leader {
+		site = s.site()
+	}
+	w.Strike(planned, site, aimTime, func(h engine.Hit) {
+		s.cluster = w.current()
+		members := s.cluster.Members()
+		i := slices.IndexFunc(members, func(n *Node) bool { return n.Slot == int(h.Site) })
+		if i < 0 || w.Context().Err() != nil {
+			return
+		}
+
+		s.Node = members[i]
+		s.hit = h
+		w.Logf("%v has reached the moment %s", s.Node, s.On)
+		s.Run()
+	})
+}
+
+// Reach announces a moment, and returns once any fault that has waited for it is in effect.
+func (p *Process) Reach(m plan.Moment) {
+	if m != "" && p.Alive() {
+		p.world.Reach(m, streams.Site(p.Slot), nil)
+	}
+}
+
+// tap announces the moments of the network. It is a streams.Tap.
+func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
+	from, to := c.Sites()
+	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
+		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
+		w.checkCaller(int(from), b)
+	}
+	if c.Writes() < 3 && from != clientSite && to != clientSite {
+		w.checkIntroduction(c, b)
+	}
+	if w.tearing.Load() > 0 && to == clientSite && len(b) > 0 && w.IntN(2) == 0 {
+		return len(b) - 1 - w.IntN(2)*w.IntN(len(b)), c.Break // often at the end, after any header
+	}
+	if !w.Aiming() || len(b) == 0 {
+		return 0, nil
+	}
+	moment := plan.ClientByte
+	if c.OnPort(peerPort) {
+		moment = plan.PeerByte
+	}
+	for _, site := range []streams.Site{from, to} {
+		if site >= Slots {
+			continue
+		}
+		if moment == plan.PeerByte && c.Writes() < 2 { // a hello or an introduction
+			if _, then = w.Count(plan.Handshake, site, 1, c); then != nil {
+				return min(w.IntN(2*len(b)), len(b)), then
+			}
+		}
+		if n, then = w.Count(moment, site, len(b), c); then != nil {
+			break
+		}
+	}
+	return n, then
+}

@@ -1,0 +1,8 @@
+package bugbank
+
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+
+func init() {
+	testsize.CollectLessOften()
+	testsize.UseFewChecksIfQuick()
+}

@@ -1,0 +1,20 @@
+// Package lint checks the rules of this module: which package may import which, what the deterministic packages must not
+// do, how code is written, and that the documentation matches the code. Each failure names the place and the remedy.
+package lint
+
+import (
+	"log"
+	"os"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+)
+
+// TestMain runs the tests in the module's root, so that they read and report paths relative to it.
+func TestMain(m *testing.M) {
+	testsize.CollectLessOften()
+	if err := os.Chdir("../.."); err != nil {
+		log.Fatal(err)
+	}
+	m.Run()
+}

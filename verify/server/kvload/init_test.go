@@ -1,0 +1,8 @@
+package kvload
+
+import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+
+func init() {
+	testsize.CollectLessOften()
+	testsize.UseOneThreadIfQuick()
+}
