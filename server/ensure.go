@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 )
 
 // The leader refuses a change that has been made already, so a caller that repeats one after an unknown outcome would get
@@ -104,7 +105,7 @@ func (f *forwarder) addVoter(ctx context.Context, id core.ReplicaID, address str
 			return fmt.Errorf("%w: replica %d was added, and will vote once it has caught up; check that it runs at %q, and "+
 				"see the leader's log: %w", ErrUnknown, id, peerAddress(address), ctx.Err())
 		}
-		sleep(ctx, f.tick)
+		ctxtime.Sleep(ctx, f.tick)
 		if own := &f.published.membership().committed; own.Index > c.Index { // a follower may lag
 			c = own
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/worker"
+	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -33,7 +34,7 @@ func Lead(ctx context.Context, r Replica, work func(context.Context) error) {
 	// A node has no server, and so no logger, until it has joined.
 	s, _ := r.Current()
 	for ; s == nil; s, _ = r.Current() {
-		if !node.Pause(ctx) {
+		if !ctxtime.Sleep(ctx, node.RetryPause) {
 			return
 		}
 	}
