@@ -58,3 +58,24 @@
 //	digest.go           the hash of the whole state
 //	snapshot.go         writing and restoring snapshots
 package kv
+
+// To add an operation
+//
+// If a transaction can express the operation, add only a Redis command or an HTTP route that builds one; GETRANGE in
+// kvserver/internal/redisapi is an example. A new Op changes the log's format. git grep -w OpAppend finds every place that
+// handles a typical one.
+//
+//  1. In command.go, add the Op before opEnd, with its name, limits, encoding and decoding. Never renumber an Op. Add a
+//     sample to codec_test.go. git grep OpPassTime finds the generators that assume that OpPassTime is the highest Op.
+//  2. Older replicas cannot apply it, so it needs a new cluster version in version.go. Make Command.codec return that
+//     version for the operation, and make decodeCommand refuse the operation in all earlier versions.
+//  3. Execute it in machine.go. If transactions may contain it, also do so in transaction.go, and give it a JSON form in
+//     transactionjson.go.
+//  4. Write its specification, without calling the implementation, in linearizability/kv.go and in model_test.go. Teach
+//     kv_input.go and kv_text.go in linearizability about it.
+//  5. In kvserver/internal/store, say in usage.go whether it can grow the store, and handle it in the interactive
+//     transactions of txnbuffer.go. Then offer it in httpapi with kvserver/openapi.yaml, in redisapi, and in client.
+//  6. Generate it in sim/internal/kvload/caller.go, verify/server/kvload/tasks.go, kv/kvtest/store.go and
+//     simtest/generate.go. Run make hunt SEEDS=2000 and make server-hunt SEEDS=3000.
+//  7. Add its contract to docs/reference/promises.md, and the cluster version to docs/reference/releases.md and
+//     docs/operating/upgrading.md.

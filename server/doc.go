@@ -62,3 +62,59 @@
 //	                    iteration of the event loop
 //	inbound handshakes  256, each limited to 5 s and 17 KiB         connections are closed
 package server
+
+// The parts of a server
+//
+// One event loop owns the replica. Other goroutines reach it only through the inbox, and see only what it has published.
+// Arrows are calls or queues, and * marks a goroutine.
+//
+//	callers of Server                                           * transport: connections to peers
+//	   │           │                                                │            │           ▲
+//	   │           ▼                                                ▼            ▼           │
+//	   │       forwarder ── to the leader's receiver            receiver     handshaker      │
+//	   ▼           │                                                │                        │
+//	 caller ◀──────┘                                                │                        │
+//	   │                                                            │                        │
+//	   └──────────▶ inbox ◀─────────────────────────────────────────┘                        │
+//	                ▲   │ one batch per iteration                                            │
+//	                │   ▼                                                                    │
+//	                │  * loop, with the replica ──▶ senders ─────────────────────────────────┘
+//	                │   ├──▶ publisher ──▶ published ──▶ any goroutine
+//	 durable writes,│   └──▶ outputs ─┬──▶ * disk ──▶ storage
+//	 finished tasks │                 └──▶ * machine ──▶ your state machine
+//	                └───────────────────── from both
+//
+// Server has only the calls of the API. The work is done by parts, each of which is a type that owns its state, in the file
+// of its name. Their policies are packages of server/internal. start.go lists the parts in the order of their dependencies,
+// and connects them, so add a new one there.
+//
+// A change to a part can affect the parts that use it, and the parts to which it passes values or orders. Three effects are
+// not visible in start.go:
+//
+//   - Callbacks. The transport calls handshaker and receiver, the replica calls loop, and inbox lets the goroutine that
+//     brings an input run an iteration. So the loop's code may run on the goroutines of disk, machine and the transport, and
+//     must never block.
+//   - Shared values. Whoever sets a value in published, versions or shortage.Tracker affects the other users of that part.
+//     In multiraft, the budgets of the host connect the groups in the same way.
+//   - The replica. A part on the loop that calls the replica changes the status that the others see. So does a part that
+//     holds back its inputs: admission, batcher and logLimit bound the entries that wait to be applied. That hides the lag by
+//     which health judges the state machine, so succession judges it by utilization.
+
+// How multiraft enters a server
+//
+// A multiraft.Host starts one ordinary Server for each group. It shares its journal, budgets and connections with them
+// through the serverenv.Env inside Config, which is not part of the public API. The journal is the file through which the
+// groups share one fsync, and a trunk is the connection that carries all their streams to another host.
+//
+//	 multiraft.Host                                             Server, one for each group
+//	┌──────────────────────────────┐                           ┌────────────────────────────────────┐
+//	│ Config.Configure             │── server.Config ─────────▶│ state machine, settings            │
+//	│ journal                      │── Env.Journal ───────────▶│ wal: the journal syncs its writes  │
+//	│ serverenv.Budgets, time base │── Env.Seat ──────────────▶│ queues, log memory, timers         │
+//	│ trunk, outbound streams      │── Config.Dial ───────────▶│ transport, without a listener      │
+//	│ trunk, inbound streams       │── Seat.Replica.Take ─────▶│                                    │
+//	│ reconcile.go, catalog        │◀─ Seat.Replica.View ──────│ leader, term and configuration     │
+//	│                              │◀─ Seat.Retired, Doubted ──│ a peer has refused this replica    │
+//	└──────────────────────────────┘                           └────────────────────────────────────┘
+//
+// server/multiraft/launch.go is the host's side of this, and hosted.go is the server's.

@@ -142,3 +142,33 @@
 //	drill_calm_procedures.go   the requests that must then succeed at once
 //	drill_calm_rest.go         what faults may have left on disks and in memory
 package sim
+
+// Terms of the source
+//
+//	world           the simulated cluster with its clients, network and disks
+//	drift           a replay's first departure from its tape; for clocks, the difference in rate
+//	clog, swizzle   to hold a link's packets and release them later; to clog replicas in one order and release them in
+//	                another (from FoundationDB)
+//	rough run       a short run with tiny limits
+//	reflex          a rule that injects a fault at an event
+//	trial           a fault on a copy of a replica
+//	drill           a liveness check after recovery
+//	calm            the last phase of a run, in which the permanent faults end too
+//	exemption       a situation in which a check is skipped
+//	story           the few events that caused a violation
+
+// To add a fault
+//
+// Add it as a reflex; ReactPause is a short one to copy.
+//
+//  1. Append the reaction and its name in sim/internal/plan/reflex.go.
+//  2. In sim/scenario/rough.go, list the kinds of fault that it needs in reactionFaults. Random scenarios then include the
+//     reaction. They do so more often if you list it in one of that file's themes.
+//  3. Carry it out in strike in fault_reflex.go. Draw each decision from w.source, so that runs replay and shrink. The fault
+//     must end when the cluster heals.
+//  4. Describe it in sim/scenario/reflex.go and docs/testing/fault-model.md.
+//  5. Add a bug to the bank that only this fault exposes, and check that make hunt SEEDS=2000 passes without the bug. If
+//     TestFewRunsAreRare fails, run the command that it names.
+//
+// If a check cannot hold in some situation, give that exemption its own if, a row in internal/check/exempt that says what it
+// leaves undetected, and a call of excuse. Then plant the mistake that it could hide, and hunt for it.

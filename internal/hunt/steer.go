@@ -20,7 +20,7 @@ import (
 // that seed alone, and neither the number of workers nor the division into shards changes any result.
 
 // commonText lists the situations that are not worth a branch, one per line: the name of a mark, or an abstract state
-// in hexadecimal. "make situations" generates it from correct code, so that a state that only a bug can reach is rare.
+// in hexadecimal. TestFewRunsAreRare with -situations generates it from correct code, so that a state that only a bug can reach is rare.
 //
 //go:embed common.txt
 var commonText string

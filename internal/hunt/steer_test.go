@@ -40,7 +40,7 @@ func TestFewRunsAreRare(t *testing.T) {
 		}
 	}
 	if rare > seeds/2 || (rare == 0 && testsize.Full()) {
-		t.Errorf("%d of %d runs reach a rare situation, want about a fifth; run make situations", rare, seeds)
+		t.Errorf("%d of %d runs reach a rare situation, want about a fifth; run this test with -situations", rare, seeds)
 	}
 }
 

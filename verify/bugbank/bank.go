@@ -1,14 +1,3 @@
-// Package bugbank plants known bugs in the code, one at a time, to check that the simulator finds them. A bug that is
-// not found shows a defect of the simulator.
-//
-// Each [Bug] in a [Bank] is a small patch, with the checks that should detect it. The manifest and the JSON output call
-// a bug a row. The source tree never changes: the patch is applied to a copy, which the go command receives as an
-// overlay. A patch must apply exactly, without fuzz, so that it still plants the same bug after the surrounding code
-// has changed.
-//
-// A control is a patch that looks odd but is correct. Controls check that the simulator raises no false alarms.
-//
-// [CheckAll] compiles the patches, and [HuntAll] measures how long each bug takes to find.
 package bugbank
 
 import (

@@ -1,5 +1,3 @@
-// Package lint checks the rules of this module: which package may import which, what the deterministic packages must not
-// do, how code is written, and that the documentation matches the code. Each failure names the place and the remedy.
 package lint
 
 import (

@@ -120,7 +120,7 @@ func TestCitedPathsResolve(t *testing.T) {
 	project := readTree(t)
 	otherSource := regexp.MustCompile(`^(internal/engine/toolchain/.*\.go|examples/peers/findings/)`)
 	names := projectFiles(t, ".md", ".go", ".sh", ".yml", ".yaml", ".toml", ".service")
-	names = append(names, "Makefile", "bench/Makefile", ".ci/run", ".ci/release", ".ci/tag")
+	names = append(names, "Makefile", "bench/Makefile", ".ci/run", ".ci/nightly", ".ci/long-hunts", ".ci/lint", ".ci/release", ".ci/tag")
 	for _, name := range names {
 		// These cite the source of Go or of other libraries, or made-up files.
 		if otherSource.MatchString(name) {

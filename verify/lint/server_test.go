@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// These tests keep package server divided as ARCHITECTURE.md describes it.
+// These tests keep package server divided as server/doc.go describes it.
 
 // serverFiles returns the files of package server by name, without its tests.
 func serverFiles(t *testing.T) map[string]*ast.File {

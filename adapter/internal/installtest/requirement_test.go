@@ -40,10 +40,10 @@ func TestAdapterRequiresTheLatestRelease(t *testing.T) {
 		version := requiredLibrary(t, repository, "HEAD")
 		revision := version[strings.LastIndex(version, "-")+1:] // a tag, or the hash in a pseudo-version
 		if _, err := output(repository, nil, "git", "merge-base", "--is-ancestor", revision, "HEAD"); err != nil {
-			t.Fatalf("the adapter requires %s, which is not in the history; run make raise-adapter\n%v", version, err)
+			t.Fatalf("the adapter requires %s, which is not in the history; run .ci/raise-adapter\n%v", version, err)
 		}
 		if missing := run(t, repository, nil, "git", "rev-list", "--count", revision+".."+latest.Commit); missing != "0" {
-			t.Errorf("the adapter requires %s, which lacks %s commits of %s; run make raise-adapter",
+			t.Errorf("the adapter requires %s, which lacks %s commits of %s; run .ci/raise-adapter",
 				version, missing, latest.Version)
 		}
 	})
