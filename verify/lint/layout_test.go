@@ -45,7 +45,7 @@ func TestNoPackageIsPublicByAccident(t *testing.T) {
 
 // packageInString matches the path of a package below internal or verify, where it begins a string or an alternative of a
 // regular expression, or follows the module's path.
-var packageInString = regexp.MustCompile("(?:^[\"`](?:\\./)?|[|(]|seaworthy/)((?:internal|verify)/[a-z/]*[a-z](?:\\.go\\b)?)")
+var packageInString = regexp.MustCompile("(?:^[\"`](?:\\.?/)?|[|(]|seaworthy/)((?:internal|verify)/[a-z/]*[a-z](?:\\.go\\b)?)")
 
 // The simulations classify stack frames, instrument files and set variables by a package's path in a string. After a move,
 // such a string matches nothing, and a hunt loses a fault or a check without failing.

@@ -18,7 +18,7 @@ const module = "github.com/seaworthy-raft/seaworthy"
 var temporary string
 
 // TemporaryFlag is the linker flag that makes a binary print commands for the checkout instead of its own path.
-const TemporaryFlag = "-X " + module + "/internal/cmdline.temporary=true"
+const TemporaryFlag = "-X " + module + "/internal/cli/cmdline.temporary=true"
 
 // Program returns the command that runs one of this module's programs, such as "simrun", in the same way as the
 // current process was started: with go run under go run and go test, and as an installed binary otherwise.
