@@ -71,7 +71,7 @@ func (e *eraser) sweep() {
 	}
 }
 
-// tombstonesMax is the number of spent tombstones that a host keeps, for v0.3.0, which has no catalog.
+// tombstonesMax is the number of spent tombstones that a host keeps.
 const tombstonesMax = 128
 
 // dropTombstones deletes the records beyond tombstonesMax for which the stored catalog can stand in.

@@ -72,13 +72,10 @@ func (h *Host) askToMove(ctx context.Context, name string, p *placement, source 
 	runner := p.runners[0]
 	p.runners = p.runners[1:]
 
-	from := source.Address
 	if rebuilds {
-		to = from
-	} else if ids := h.catalog.MembersOn(source, &p.Incarnation, p.Committed.Members); len(ids) > 0 {
-		from = p.Committed.Member(ids[0]).Address // v0.5.0 knows members by their addresses
+		to = source.Address
 	}
 	_, err := h.peers.Call(ctx, runner, &exchange.Request{Kind: exchange.Move, Group: name, Cluster: p.Cluster,
-		From: from, To: to, Source: source, Rebuild: rebuilds, Facts: h.catalog.FactsOf(name)})
+		To: to, Source: source, Rebuild: rebuilds, Facts: h.catalog.FactsOf(name)})
 	return err
 }

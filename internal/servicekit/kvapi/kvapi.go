@@ -16,7 +16,7 @@ const (
 	TimeoutHeader = "Timeout-Ms"
 	// BriefHeader, with any value, ends a stream of events as soon as it has told the client something new: the starting
 	// index if the request has none, and otherwise a change or the next progress notification. Even a proxy that buffers
-	// responses delivers such a stream at once. Releases up to v0.4.0 ignore the header.
+	// responses delivers such a stream at once.
 	BriefHeader = "Seaworthy-Brief"
 	// WarningHeader is a sentence about a response that has succeeded.
 	WarningHeader = "Seaworthy-Warning"
