@@ -7,7 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 )
 
 // The leader refuses a change that has been made already, so a caller that repeats one after an unknown outcome would get

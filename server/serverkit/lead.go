@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/worker"
-	"github.com/seaworthy-raft/seaworthy/internal/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
