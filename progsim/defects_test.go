@@ -201,7 +201,7 @@ func TestDefectsAreFound(t *testing.T) {
 		for seed := uint64(1); seed <= seeds && (run == nil || run.Property == ""); seed++ {
 			run = r.Run(test.Draw(seed))
 			if twice {
-				r.Repeat(run)
+				r.Repeat(t.Context(), run)
 			}
 		}
 		return run

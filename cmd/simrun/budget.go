@@ -10,19 +10,31 @@ import (
 )
 
 const (
-	// huntShrinkTime and workerShrinkTime are what a hunt spends on shrinking each kind of failure, by default.
-	huntShrinkTime   = 20 * time.Second
-	workerShrinkTime = 3 * time.Minute
 	// saveGrace is how long an interrupted command may take to save its result.
 	saveGrace = 2 * time.Second
 	// jobMemoryBytes is the soft memory limit for each concurrent run.
 	jobMemoryBytes = 512 << 20
 )
 
-// shrinkTime returns the time for a number of attempts. It grows if the user has asked for more than the usual number.
-func shrinkTime(attempts, usualAttempts int, usual time.Duration) time.Duration {
+// A shrinkBudget is what a subject spends on shrinking a failure, by default.
+type shrinkBudget struct {
+	attempts int // for simrun shrink, which has no time limit
+	// A hunt spends these on each kind of failure.
+	huntAttempts int
+	huntTime     time.Duration
+}
+
+// timeFor returns a hunt's time for a number of attempts. It grows if the user has asked for more than the usual number.
+func (b shrinkBudget) timeFor(attempts int) time.Duration {
 	const attemptsMax = 1 << 30 // against overflow
-	return max(usual, usual/time.Duration(usualAttempts)*time.Duration(min(attempts, attemptsMax)))
+	return max(b.huntTime, b.huntTime/time.Duration(b.huntAttempts)*time.Duration(min(attempts, attemptsMax)))
+}
+
+// withGrace returns a context that ends some time after ctx.
+func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
+	return longer, cancel
 }
 
 // withLimit is like context.WithTimeout, but zero means no limit.

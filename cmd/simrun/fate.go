@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +17,7 @@ import (
 )
 
 func (p *program) fate() *cobra.Command {
-	focus := ""
+	core := &coreSubject{program: p}
 	cmd := &cobra.Command{
 		Use:   "fate DIR|SEED",
 		Short: "Find the decision that made a failure likely (causality analysis)",
@@ -31,52 +33,57 @@ exit code is 1 if any of them still fails.`, fate.Tries),
 		Example: `  simrun fate ` + outDir + `/seed-42`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			s, err := targetWith(args[0], focus)
-			if err != nil {
-				return err
-			}
-			out, err := repeat(s)
-			if err != nil {
-				return err
-			}
-			kept := fateline.Kept(s)
-			if out.Result.Tape == nil || (out.Result.Failure == nil && (kept == nil || out.Loose)) {
-				return notFailing(s, args[0])
-			}
-			ctx, stop := interruptible()
-			defer stop()
-			line := newStatusLine(p.stderr, p.json)
-			o := fate.Options{Run: fateline.RunOf(s, out), Progress: func(places int) {
-				if line.on {
-					line.show(fmt.Sprintf("%d branch points tried", places))
-				}
-			}}
-			var found *fate.Result
-			var fix *fate.Fix
-			if out.Result.Failure != nil {
-				found = fate.Find(ctx, out.Result, o)
-			} else {
-				fix = fate.TryFix(ctx, s.Repro.Tape, kept.Places, o)
-			}
-			line.clear()
-			switch {
-			case found != nil:
-				return p.printFate(s, out, fateline.Of(out.Result, found))
-			case fix != nil:
-				return cli.Internal(p.printFix(fix))
-			}
-			p.code = campaign.ExitInterrupted
-			_, err = fmt.Fprintln(p.stderr, "simrun: interrupted before anything was found")
-			return cli.Internal(err)
+			return p.interruptibly(func(ctx context.Context) error { return core.findFate(ctx, args[0]) })
 		},
 	}
-	cmd.Flags().StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
+	core.focusFlag(cmd)
 	return cmd
+}
+
+// findFate analyzes the run that an argument names. If that run passes now, it tries the fix instead.
+func (c *coreSubject) findFate(ctx context.Context, target string) error {
+	s, err := parseTarget(target)
+	if err != nil {
+		return err
+	}
+	r, err := c.execute(ctx, s, showNothing)
+	if err != nil {
+		return onlyBuiltIn(err)
+	}
+	out, kept := r.out, fateline.Kept(s)
+	if out.Result.Tape == nil || (out.Result.Failure == nil && (kept == nil || out.Loose)) {
+		return notFailing(out, target)
+	}
+
+	line := newStatusLine(c.stderr, c.json)
+	o := fate.Options{Run: fateline.RunOf(s, out), Progress: func(places int) {
+		if line.on {
+			line.show(fmt.Sprintf("%d branch points tried", places))
+		}
+	}}
+	var found *fate.Result
+	var fix *fate.Fix
+	if out.Result.Failure != nil {
+		found = fate.Find(ctx, out.Result, o)
+	} else {
+		fix = fate.TryFix(ctx, s.Repro.Tape, kept.Places, o)
+	}
+	line.clear()
+	switch {
+	case found != nil:
+		return c.printFate(r, fateline.Of(out.Result, found))
+	case fix != nil:
+		return cli.Internal(c.printFix(fix))
+	}
+	c.code = campaign.ExitInterrupted
+	_, err = fmt.Fprintln(c.stderr, "simrun: interrupted before anything was found")
+	return cli.Internal(err)
 }
 
 // printFate prints the result of an analysis. If the run was replayed exactly, it also saves the result in the run's
 // directory.
-func (p *program) printFate(s *campaign.Single, failed *campaign.SingleOutcome, l *fateline.Line) error {
+func (p *program) printFate(r *coreRun, l *fateline.Line) error {
+	s, failed := r.single, r.out
 	var text strings.Builder
 	text.WriteString(l.Text())
 	if l.Decision >= 0 {
@@ -85,8 +92,8 @@ func (p *program) printFate(s *campaign.Single, failed *campaign.SingleOutcome, 
 	var notKept error // The analysis is slow, so print its result even if it cannot be saved.
 	if s.Repro != nil && s.Folder != "" && failed.Repeated() {
 		l.TraceHash = s.Repro.TraceHash
-		page := s.ReportName(outDir)
-		if notKept = errors.Join(l.Write(s.Folder), writePage(s, failed, page)); notKept == nil {
+		page := filepath.Join(s.Folder, campaign.ReportName)
+		if notKept = errors.Join(l.Write(s.Folder), writePage(r, page)); notKept == nil {
 			fmt.Fprintf(&text, "  added to %s\n", page)
 		}
 	}

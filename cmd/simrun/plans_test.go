@@ -2,13 +2,16 @@ package main
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	progtest "github.com/seaworthy-raft/seaworthy/internal/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 )
 
@@ -31,6 +34,48 @@ func TestEveryKindOfFailureIsRecognized(t *testing.T) {
 			var out bytes.Buffer // the flag is refused before the simulation is built
 			if code := run([]string{command, target, "--focus", "P"}, &out, &out); code != 2 || !strings.Contains(out.String(), kind) {
 				t.Errorf("simrun %s %s: exit code %d, want it to name %s:\n%s", command, target, code, kind, &out)
+			}
+		}
+	}
+}
+
+// The directory of a plan has a summary like that of any other failure.
+func TestDirectoryOfAPlan(t *testing.T) {
+	r := &runner.Run{Plan: plan.Draw(1), Result: engine.Result{Property: engine.NoCrash, Detail: "the evidence"}}
+	dir, err := r.Save(filepath.Join(t.TempDir(), "failure"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	summary, err := os.ReadFile(filepath.Join(dir, "summary.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := []string{"plan.json", "timeline.txt", "report.html"}
+	for _, want := range append(files, "the evidence", "simrun replay "+campaign.ShellQuote(dir), r.StepLines()[0]) {
+		if !strings.Contains(string(summary), want) {
+			t.Errorf("the summary lacks %q:\n%s", want, summary)
+		}
+	}
+	for _, name := range files {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// The types of these lines are not public, so the manual must describe their fields itself.
+func TestManualNamesTheFieldsOfHunts(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/formats.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []reflect.Type{
+		reflect.TypeFor[campaign.SeedLine](), reflect.TypeFor[campaign.SummaryLine](), reflect.TypeFor[plansLine](),
+	} {
+		for _, field := range reflect.VisibleFields(line) {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if name != "" && !strings.Contains(string(page), "`"+name+"`") {
+				t.Errorf("formats.md does not describe the field %s of %v", name, line)
 			}
 		}
 	}

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
@@ -11,11 +11,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt/fateline"
 )
 
-func (p *program) report() *cobra.Command {
-	name, focus := "", ""
+func (c *commands) reportCommand() *cobra.Command {
+	var name string
 	cmd := &cobra.Command{
 		Use:   "report DIR|SEED",
 		Short: "Write an HTML page that explains a run",
@@ -32,84 +31,61 @@ machines' logs.`,
 		Example: `  simrun report ` + outDir + `/seed-42
   simrun report 42 --out 42.html`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if c := p.plansOf(args[0]); c != nil {
-				if err := c.refuseFlags(cmd, "focus"); err != nil {
+		RunE: func(_ *cobra.Command, args []string) error {
+			if name != "" { // Fail now, not after a long build.
+				if err := campaign.CheckDir(filepath.Dir(name)); err != nil {
 					return err
 				}
-				return c.reportPlan(args[0], name)
 			}
-			s, err := targetWith(args[0], focus)
-			if err != nil {
-				return err
-			}
-			file := s.ReportName(outDir)
-			if name != "" {
-				file = name
-			}
-			return p.explain(s, file)
+			return c.do(func(ctx context.Context) error { return c.explain(ctx, args[0], name) })
 		},
 	}
-	f := cmd.Flags()
-	f.SortFlags = false
-	f.StringVar(&name, "out", "", "write the page to this `file` (default: report.html in the run's directory)")
-	f.StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
+	cmd.Flags().StringVar(&name, "out", "", "write the page to this `file` (default: report.html in the run's directory)")
 	return cmd
 }
 
-// reportFile resolves the name of a page, and checks that it may be written, so that a command fails before its run.
-func reportFile(name string) (string, error) {
+// explain replays a run, writes its report, and prints the outcome. name is the report's file, or "" for the default.
+func (c *commands) explain(ctx context.Context, target, name string) error {
+	r, err := c.subject.replay(ctx, target, showNothing)
+	if err != nil {
+		return err
+	}
+	out := r.outcome()
+	if was := out.Recorded; was != nil && was.Property != "" && !r.violates() && out.Verdict != was.Verdict {
+		return notFailing(out, target) // Keep the existing page, which shows the failure.
+	}
+
+	switch {
+	case name != "":
+	case out.Recorded != nil:
+		name = filepath.Join(out.Folder, campaign.ReportName)
+	default:
+		name = filepath.Join(outDir, campaign.SeedFolder(out.Seed)+".html")
+	}
+	if err := writePage(r, name); err != nil {
+		return err
+	}
+	if err := c.printRun(out); err != nil || c.json {
+		return err
+	}
+	return cli.Internal(c.print("  explained in " + name + "\n"))
+}
+
+// writePage writes the report for a run. It replaces an earlier report, but no other file.
+func writePage(r finishedRun, name string) error {
 	if there, err := filepath.EvalSymlinks(name); err == nil {
 		name = there
 	}
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return "", fmt.Errorf("%s is not a regular file: choose another name for the page", name)
+		return fmt.Errorf("%s is not a regular file: choose another name for the page", name)
 	}
 	if err := campaign.CheckDir(filepath.Dir(name)); err != nil {
-		return "", err
-	}
-	return name, checkReportFile(name)
-}
-
-// explain executes a run, writes its report to the file name, and prints the outcome.
-func (p *program) explain(s *campaign.Single, name string) error {
-	name, err := reportFile(name)
-	if err != nil {
 		return err
 	}
-	out, err := s.Run()
-	if err != nil {
-		return err
-	}
-	if s.Repro != nil && s.Repro.Property != "" && out.Result.Failure == nil && out.Verdict != s.Repro.Verdict {
-		return notFailing(s, s.Folder) // Keep the existing page, which shows the failure.
-	}
-	if err := writePage(s, out, name); err != nil {
-		return err
-	}
-	p.code = out.ExitCode
-	if p.json {
-		return cli.Internal(campaign.WriteLine(p.stdout, out.Line()))
-	}
-	if err := out.WriteText(p.stdout, styleFor(p.stdout)); err != nil {
-		return cli.Internal(err)
-	}
-	_, err = fmt.Fprintf(p.stdout, "  explained in %s\n", name)
-	return cli.Internal(err)
-}
-
-// writePage writes the report for a run. It includes the result of simrun fate if the run's directory has one.
-func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) error {
 	if err := checkReportFile(name); err != nil {
 		return err
 	}
-	if kept := fateline.Kept(s); kept != nil && out.Repeated() {
-		out.Fate = kept.Shown()
-	}
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return err
-	}
-	if err := output.Replace(name, func(w io.Writer) error { return s.Explain(w, out) }); err != nil {
+	if err := output.Replace(name, r.writeReport); err != nil {
 		return cli.Internal(fmt.Errorf("%s was not written: %w", name, err))
 	}
 	return nil

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 
@@ -14,14 +16,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/verify/server/worker"
 )
 
 func (p *program) server() *cobra.Command {
-	s := new(serverSubject)
-	c := newWorkerCommands(p, "server", s)
-	cmd := c.parent()
+	s := new(serverSimulation)
+	cmd, c := p.planCommands(s)
 	cmd.Short = "Simulate the whole server: its goroutines, HTTP, Redis and the Go client"
 	cmd.Long = `server runs the production code of kvd on a simulated network, disks and clocks.
 A seed determines a plan of faults and of operator procedures, mistakes included.
@@ -32,9 +32,9 @@ patched to schedule goroutines by the seed. The installed Go is not changed.
 Outside a checkout, the go command downloads the source of this version. The
 first build takes about a minute. With a Go release that cannot be patched, seeds
 still fix the plan, but runs do not repeat exactly.`
-	cmd.Example = c.examples(`hunt --seeds 2000
+	cmd.Example = examples(s, `hunt --seeds 2000
 run --seed 42 --timeline | less -S
-replay ` + outDir + `/server-seed-42
+replay `+outDir+`/server-seed-42
 test ./myservice -run TestSimulated`)
 	c.hunt.Long += `
 
@@ -45,8 +45,10 @@ shows the stack of a busy goroutine.
 The summary says which of the server's error paths the hunt has reached; --marks
 lists them all.`
 	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
-	c.replay.Example = c.examples("replay " + outDir + "/server-seed-42 --timeline")
-	c.shrink.Example = c.examples("shrink " + outDir + "/server-seed-42 --runs 1000")
+	c.hunt.Example = examples(s, "hunt --seeds 2000\nhunt --base 1000000 --for 10m\nhunt --seeds 300 --twice\nhunt --seeds 100000 --shard 3/8")
+	c.run.Example = examples(s, "run --seed 42 --timeline")
+	c.replay.Example = examples(s, "replay "+outDir+"/server-seed-42 --timeline")
+	c.shrink.Example = examples(s, "shrink "+outDir+"/server-seed-42 --runs 1000")
 	for _, sub := range []*cobra.Command{c.hunt, c.run} {
 		sub.Flags().BoolVar(&s.only.Groups, "groups", false,
 			"give every seed a plan with several groups on each machine")
@@ -59,12 +61,14 @@ lists them all.`
 	return cmd
 }
 
-// serverSubject is our own server.
-type serverSubject struct {
+// serverSimulation is our own server.
+type serverSimulation struct {
 	only worker.Selection
 }
 
-func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {
+func (s *serverSimulation) name() string { return "server" }
+
+func (s *serverSimulation) build(ctx context.Context, tmp string) (*runner.Runner, error) {
 	r, err := worker.Build(ctx, tmp, nil)
 	if errors.Is(err, worker.ErrNoSource) {
 		return nil, err // the user can remedy that
@@ -75,9 +79,9 @@ func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, 
 	return r, cli.Internal(err)
 }
 
-func (s *serverSubject) draw(seed uint64) engine.Plan { return s.only.Draw(seed) }
+func (s *serverSimulation) draw(seed uint64) engine.Plan { return s.only.Draw(seed) }
 
-func (s *serverSubject) load(name string) (engine.Plan, runner.Record, error) {
+func (s *serverSimulation) load(name string) (engine.Plan, runner.Record, error) {
 	saved, err := worker.Load(name)
 	if err != nil {
 		return nil, runner.Record{}, err
@@ -85,12 +89,15 @@ func (s *serverSubject) load(name string) (engine.Plan, runner.Record, error) {
 	return &saved.Plan, saved.Record, nil
 }
 
-func (s *serverSubject) folder(seed uint64) string { return fmt.Sprint("server-seed-", seed) }
+func (s *serverSimulation) folder(seed uint64) string { return fmt.Sprint("server-seed-", seed) }
 
-func (s *serverSubject) runCommand(drawn engine.Plan) string {
-	p := drawn.(*plan.Plan)
-	return fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", p.Seed, s.only.Flag())
+func (s *serverSimulation) runCommand(seed uint64) string {
+	return fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", seed, s.only.Flag())
 }
+
+func (s *serverSimulation) note(*runner.Run) {}
+
+func (s *serverSimulation) savesDisks() bool { return false }
 
 func (p *program) serverTest() *cobra.Command {
 	return &cobra.Command{
@@ -104,23 +111,32 @@ servertest.Simulate then repeat exactly. The exit code is that of go test.`,
 			if len(args) == 1 && strings.Contains(" -h -help --help ", " "+args[0]+" ") {
 				return cmd.Help()
 			}
-			return p.withTemporaryDir(func(ctx context.Context, tmp string) error {
-				tools, err := toolchain.Prepare(ctx, ".", tmp, nil)
-				if errors.Is(err, toolchain.ErrNoGo) {
-					return err
-				}
-				if err != nil {
-					return cli.Internal(err)
-				}
-				p.warnIfInexact(tools.Inexact)
-				test := tools.Command(ctx, "test", append([]string{"-vet=off"}, args...)...)
-				test.Stdout, test.Stderr = p.stdout, p.stderr
-				err = test.Run()
-				if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-					p.code, err = exit.ExitCode(), nil
-				}
-				return cli.Internal(err)
-			})
+			return p.interruptibly(func(ctx context.Context) error { return p.goTest(ctx, args) })
 		},
 	}
+}
+
+// goTest runs go test on the patched runtime, and takes its exit code.
+func (p *program) goTest(ctx context.Context, args []string) error {
+	tmp, err := os.MkdirTemp("", "simrun-")
+	if err != nil {
+		return cli.Internal(err)
+	}
+	defer os.RemoveAll(tmp)
+
+	tools, err := toolchain.Prepare(ctx, ".", tmp, nil)
+	if errors.Is(err, toolchain.ErrNoGo) {
+		return err
+	}
+	if err != nil {
+		return cmp.Or(ctx.Err(), cli.Internal(err))
+	}
+	p.warnIfInexact(tools.Inexact)
+	test := tools.Command(ctx, "test", append([]string{"-vet=off"}, args...)...)
+	test.Stdout, test.Stderr = p.stdout, p.stderr
+	err = test.Run()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		p.code, err = exit.ExitCode(), nil
+	}
+	return cmp.Or(ctx.Err(), cli.Internal(err))
 }

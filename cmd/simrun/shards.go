@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -44,15 +45,15 @@ func (p *program) shardOf(flag string) (campaign.Shard, error) {
 	return s, err
 }
 
-func (p *program) merge() *cobra.Command {
+func (c *coreCommands) merge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "merge DIR...",
 		Short: "Combine the results of a sharded hunt",
 		Long: `merge reads the checkpoints that any hunt with --shard has written. Each DIR
 is the --out of a hunt or the directory of a single shard. merge prints the summary,
 the failures and the trace hash that one process would have produced for all the
-seeds. Like hunt, it also shrinks the first run of each kind of failure, for at most
-three kinds.
+seeds. It also shrinks the failures of simrun hunt, as one process would have; the
+shards of simrun server and simrun program shrink their own.
 
 merge lists the shards that are missing, unfinished or duplicated; a duplicate
 counts once. The exit code is 130 if seeds are left to run. It is a usage error to
@@ -66,34 +67,34 @@ merge shards from different hunts, or from builds that may differ.`,
 			return nil
 		},
 		RunE: func(_ *cobra.Command, dirs []string) error {
+			if err := c.checkShrinkFlag(); err != nil {
+				return err
+			}
 			s, err := campaign.Merge(dirs...)
 			if errors.Is(err, campaign.ErrDifferentRuns) {
-				fmt.Fprintf(p.stderr, "simrun: %v\n", err)
-				p.code = campaign.ExitNondeterminism
+				fmt.Fprintf(c.stderr, "simrun: %v\n", err)
+				c.code = campaign.ExitNondeterminism
 				return nil
 			}
 			if err != nil {
 				return err
 			}
-			if s.Executor != "" { // such a hunt has shrunk its own failures
-				return cli.Internal(p.workerResult(s))
-			}
-			if p.json {
+			if c.json {
 				for _, o := range s.Failed {
-					if err := campaign.WriteLine(p.stdout, o.Line()); err != nil {
+					if err := campaign.WriteLine(c.stdout, o.Line()); err != nil {
 						return cli.Internal(err)
 					}
 				}
 			}
-			ctx, stop := interruptible()
-			defer stop()
-			if err := p.shrinkFailures(ctx, s); err != nil {
-				return cli.Internal(err)
+			if s.Executor == "" { // The shards of a hunt of plans have shrunk their own failures.
+				if err := c.do(func(ctx context.Context) error { return c.shrinkFailures(ctx, s) }); err != nil {
+					return cli.Internal(err)
+				}
 			}
-			return p.result(s)
+			return cli.Internal(c.printSummary(s))
 		},
 	}
-	p.shrinkFlag(cmd)
-	p.marksFlag(cmd)
+	c.shrinkFlag(cmd)
+	c.marksFlag(cmd)
 	return cmd
 }

@@ -5,283 +5,219 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/grace"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt/shrink"
-	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// shrinkRuns is the default number of attempts for simrun shrink.
-const shrinkRuns = 10_000
+// huntShrinkKinds is how many kinds of failure a hunt shrinks at most.
+const huntShrinkKinds = 3
 
-func (p *program) shrink() *cobra.Command {
-	dir, runs, focus := "", shrinkRuns, ""
+// A smallRun is the result of shrinking a run.
+type smallRun struct {
+	*campaign.Outcome
+	size string // one line that compares its size with the original
+	bulk uint64 // see finishedRun
+	// save writes its directory. If ctx is done, it writes only what takes no more than a moment.
+	save        func(ctx context.Context, dir string)
+	interrupted bool
+}
+
+func (c *commands) shrinkCommand() *cobra.Command {
+	var dir string
+	var attempts int
 	cmd := &cobra.Command{
-		Use:   "shrink DIR|SEED",
+		Use:   "shrink DIR|PLAN",
 		Short: "Shrink a failing run to a minimal example",
-		Long: `shrink removes whatever a run does not need in order to fail in the same way:
-faults, clients, replicas, time, and individual random decisions. It writes a
-directory like that of a failing seed, with a timeline short enough to read. If at
-most 1,000 decisions remain, the directory also has a scenario.json for simrun run.
+		Long: `shrink removes whatever a run does not need in order to fail in the same way. It
+writes a directory like that of a failing seed, with a timeline short enough to read.
 
 The result depends on the number of attempts, not on the machine. Ctrl-C stops
 early and keeps the smallest run so far, which may be an earlier result in --out.
-The exit code is that of the failure, also after Ctrl-C.
-
-A failure of simrun server or simrun program is shrunk to fewer and shorter steps,
-by default with 500 attempts.`,
-		Example: `  simrun shrink ` + outDir + `/seed-42
-  simrun shrink 42 --runs 500 --out small`,
+The exit code is that of the failure, also after Ctrl-C.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if runs < 1 {
-				return fmt.Errorf("--runs %d: must be at least 1", runs)
+			if !cmd.Flags().Changed("runs") { // The argument may have selected another subject.
+				attempts = c.subject.shrinkBudget().attempts
 			}
-			if c := p.plansOf(args[0]); c != nil {
-				if err := cmp.Or(c.refuseFlags(cmd, "focus"), campaign.CheckDir(dir)); err != nil {
-					return err
-				}
-				if !cmd.Flags().Changed("runs") {
-					runs = planShrinkRuns
-				}
-				return c.shrinkPlan(args[0], dir, runs)
+			if attempts < 1 {
+				return fmt.Errorf("--runs %d: must be at least 1", attempts)
 			}
-			s, err := targetWith(args[0], focus)
-			if err != nil {
+			if err := campaign.CheckDir(dir); err != nil {
 				return err
 			}
-			if dir == "" {
-				dir = filepath.Join(cmp.Or(s.Folder, filepath.Join(outDir, campaign.SeedFolder(s.Seed))), campaign.SmallName)
-			}
-			if err := campaign.CheckDir(dir); err != nil { // Fail now, not after thousands of runs.
-				return err
-			}
-			if err := checkShrinkDir(dir, s.Folder); err != nil {
-				return err
-			}
-			out, err := failing(s, args[0])
-			if err != nil {
-				return err
-			}
-			if r := s.Repro; r != nil && r.Property != out.Failure.Property {
-				fmt.Fprintf(p.stderr, "simrun: the recorded run violated %s, but it now violates %s; shrinking that failure instead\n", r.Property, out.Failure.Property)
-			}
-			limitMemory(0)
-			ctx, stop := interruptible()
-			defer stop()
-			small := p.shrinkRun(ctx, out, dir, runs, 0)
-			p.code = small.ExitCode
-			if p.json {
-				return cli.Internal(campaign.WriteLine(p.stdout, small.line()))
-			}
-			if len(small.Story) > 0 {
-				err = p.print("before the failure:\n  " + strings.Join(small.Story, "\n  ") + "\n\n")
-			}
-			err = errors.Join(err, small.WriteText(p.stdout, styleFor(p.stdout)))
-			return cli.Internal(errors.Join(err, p.print("  "+small.text+"\n")))
+			return c.do(func(ctx context.Context) error { return c.shrinkTarget(ctx, args[0], dir, attempts) })
 		},
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVar(&runs, "runs", runs, "`number` of shrinking attempts")
-	f.StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
+	f.IntVar(&attempts, "runs", c.subject.shrinkBudget().attempts, "`number` of shrinking attempts")
 	f.StringVar(&dir, "out", "", "`directory` for the result (default: small/ in the failing seed's directory)")
 	return cmd
 }
 
-// targetWith returns the run that the argument word names. focus applies only if word is a seed.
-func targetWith(word, focus string) (*campaign.Single, error) {
-	s, err := campaign.ParseTarget(word)
-	switch {
-	case err != nil && isPipe(word): // it cannot be read again to find out what it held
-		return nil, fmt.Errorf("only a repro.json can come from a pipe, so save a plan or a recording in a file first: %w", err)
-	case err != nil:
-		return nil, cmp.Or(checkSimulated(word), checkScript(word), err)
-	case s.Repro == nil:
-		s.Focus = focus
-	case focus != "":
-		return nil, fmt.Errorf("--focus %s: a recorded run keeps the focus that it was recorded with", focus)
+// shrinkTarget shrinks the run that an argument names into dir, or into the default directory if dir is empty.
+func (c *commands) shrinkTarget(ctx context.Context, target, dir string, attempts int) error {
+	failed, err := c.subject.replay(ctx, target, showNothing)
+	if err != nil {
+		return onlyBuiltIn(err)
 	}
-	return s, nil
-}
-
-func isPipe(name string) bool {
-	info, err := os.Stat(name)
-	return err == nil && info.Mode()&os.ModeNamedPipe != 0
-}
-
-// repeat executes a run in order to analyze it.
-func repeat(s *campaign.Single) (*campaign.SingleOutcome, error) {
-	out, err := s.Run()
-	if errors.Is(err, campaign.ErrForeign) {
-		err = fmt.Errorf("this command is only for runs of the store and the disks that are built into simrun: %w", err)
+	out := failed.outcome()
+	if !failed.violates() {
+		return notFailing(out, target)
 	}
-	return out, err
-}
-
-// failing is like repeat, but returns an error unless the run fails.
-func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error) {
-	out, err := repeat(s)
-	if err == nil && (out.Result.Failure == nil || out.Result.Tape == nil) {
-		return nil, notFailing(s, target)
+	if r := out.Recorded; r != nil && r.Property != "" && r.Property != out.Property() {
+		fmt.Fprintf(c.stderr, "simrun: the recorded run violated %s, but it now violates %s; shrinking that failure instead\n", r.Property, out.Property())
 	}
-	return out, err
-}
 
-// notFailing returns the error for a run that does not fail. If the run was recorded with a planted bug, the error says
-// how to build that bug in.
-func notFailing(s *campaign.Single, target string) error {
-	if r := s.Repro; r != nil && r.Overlay != campaign.Overlay() && r.Overlay != "" {
-		return fmt.Errorf("%s fails only with the bug %s; in a checkout, build it in with\n"+
-			"  go run ./cmd/bugbank build %s\nand use the resulting binary",
-			target, r.Overlay, r.Overlay)
+	if dir == "" {
+		dir = filepath.Join(cmp.Or(out.Folder, filepath.Join(outDir, campaign.SeedFolder(out.Seed))), campaign.SmallName)
 	}
-	return fmt.Errorf("%s does not fail", target)
-}
+	if err := cmp.Or(campaign.CheckDir(dir), failed.checkSmallDir(dir)); err != nil { // Fail now, not after thousands of runs.
+		return err
+	}
+	limitMemory(0)
+	small := c.shrinkRun(ctx, failed, dir, attempts, 0)
 
-// smallRun is the result of shrinking a run.
-type smallRun struct {
-	*campaign.Outcome
-	text        string // one line that compares its size with the original
-	interrupted bool
-}
-
-func (s *smallRun) line() campaign.SeedLine {
-	l := s.Line()
-	l.Interrupted = s.interrupted
-	return l
+	c.code = small.ExitCode
+	if c.json {
+		return cli.Internal(campaign.WriteLine(c.stdout, small.line("run")))
+	}
+	return cli.Internal(errors.Join(c.print(small.storyText(out.Seed)+"\n"), small.WriteText(c.stdout, styleFor(c.stdout))))
 }
 
 // shrinkRun shrinks a failed run and writes the result to dir. limit, unless zero, is the time for the attempts.
-func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int,
-	limit time.Duration) *smallRun {
-	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
-	if r := failed.Repro; r != nil { // A run found by a fuzzer has its own limits.
-		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
-	}
-	made := 0
-	line := newStatusLine(p.stderr, p.json)
-	o.Progress = func(attempts int, best *sim.Result) {
-		made = attempts
-		line.progress(func() string {
-			return fmt.Sprintf("%d/%d attempts: %s, %d steps; Ctrl-C stops and keeps this run",
-				attempts, runs, shrink.SizeText(best), best.Steps)
-		})
-	}
+func (c *commands) shrinkRun(ctx context.Context, failed finishedRun, dir string, attempts int, limit time.Duration) *smallRun {
+	line := newStatusLine(c.stderr, c.json)
 	limited, cancel := withLimit(ctx, limit)
 	defer cancel()
-	small := shrink.Run(limited, failed.Result, o)
+	made := 0
+	small := failed.shrink(limited, attempts, func(n int, size string) {
+		made = n
+		line.progress(func() string {
+			return fmt.Sprintf("%d/%d attempts: %s; Ctrl-C stops and keeps this run", n, attempts, size)
+		})
+	})
 	line.clear()
 
-	stop := grace.Over(ctx, saveGrace)
-	out := &smallRun{Outcome: campaign.OutcomeOf(small, ""), interrupted: ctx.Err() != nil}
+	saving, cancel := withGrace(ctx, saveGrace)
+	defer cancel()
+	from := campaign.Origin{TraceHash: failed.outcome().Line().TraceHash, Attempts: attempts}
 	if limited.Err() != nil {
+		small.interrupted = ctx.Err() != nil
 		why := "out of time"
-		if out.interrupted {
+		if small.interrupted {
 			why = "interrupted"
 		}
-		runs, out.text = made, fmt.Sprintf("; %s after %d attempts; more attempts may shrink it further", why, made)
-		if kept, _ := keptSmall(dir, failed.Outcome, stop); kept != nil && shrink.Bulk(kept.Result) <= shrink.Bulk(small) {
-			out.Outcome, out.text = kept.Outcome, "as before"+out.text
-			return out
+		stopped := fmt.Sprintf("; %s after %d attempts; more attempts may shrink it further", why, made)
+
+		// A shrink that was cut short must not replace a better result.
+		kept := c.keptSmall(saving, dir, campaign.Origin{TraceHash: from.TraceHash})
+		if kept != nil && kept.bulk() <= small.bulk {
+			return &smallRun{Outcome: kept.outcome().Outcome, size: "as before" + stopped, interrupted: small.interrupted}
 		}
+		from.Attempts = made
+		small.size += stopped
 	}
-	again := o.Again(small)
-	again.Stop = stop
-	campaign.WriteSmall(out.Outcome, again, dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: runs})
-	before, after := failed.Result, small
-	out.text = fmt.Sprintf("%s (was %d), %d steps (was %d), %.1f s (was %.1f)%s", shrink.SizeText(after), before.Tape.Faults(), after.Steps, before.Steps,
-		float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9, out.text)
-	return out
+	small.save(saving, dir)
+	small.WriteOrigin(from)
+	return small
 }
 
-func (p *program) print(text string) error {
-	_, err := io.WriteString(p.stdout, text)
-	return err
-}
-
-const (
-	huntShrinkRuns  = 1000 // default number of attempts that a hunt spends on each kind of failure
-	huntShrinkKinds = 3    // how many kinds of failure a hunt shrinks at most
-)
-
-func (p *program) shrinkFlag(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&p.attempts, "shrink", huntShrinkRuns, "shrink one run of each kind of failure with this many `attempts`; 0 disables shrinking")
-	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if p.attempts < 0 {
-			return fmt.Errorf("--shrink %d: must not be negative", p.attempts)
-		}
+// keptSmall returns the shrunk run in dir. It returns nil unless that run was derived from the wanted one, with at least
+// as many attempts, and still fails.
+func (c *commands) keptSmall(ctx context.Context, dir string, want campaign.Origin) finishedRun {
+	from, ok := campaign.ReadOrigin(dir)
+	if !ok || from.TraceHash != want.TraceHash || from.Attempts < want.Attempts {
 		return nil
 	}
+	return c.failsAgain(ctx, dir)
+}
+
+// failsAgain replays the run in dir. It returns nil unless the run fails exactly as recorded, before ctx is done.
+func (c *commands) failsAgain(ctx context.Context, dir string) finishedRun {
+	r, err := c.subject.replay(ctx, dir, showNothing)
+	if err != nil || !r.violates() || !r.outcome().Repeated() {
+		return nil
+	}
+	return r
+}
+
+// shrinkFlag adds --shrink to a command that ends with the summary of a hunt. The command must call checkShrinkFlag.
+func (c *commands) shrinkFlag(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&c.attempts, "shrink", c.subject.shrinkBudget().huntAttempts,
+		"shrink one run of each kind of failure with this many `attempts`; 0 disables shrinking")
+}
+
+func (c *commands) checkShrinkFlag() error {
+	if c.attempts < 0 {
+		return fmt.Errorf("--shrink %d: must not be negative", c.attempts)
+	}
+	return nil
 }
 
 // shrinkFailures shrinks one run of each kind of failure. It skips runs that cannot be replayed.
-func (p *program) shrinkFailures(ctx context.Context, s *campaign.Summary) error {
+func (c *commands) shrinkFailures(ctx context.Context, s *campaign.Summary) error {
+	if c.attempts == 0 {
+		return nil
+	}
 	done := map[string]bool{}
 	for _, failed := range s.Failed {
 		kind := failed.Fingerprint()
-		if p.attempts == 0 {
-			return nil
-		}
 		if failed.Folder == "" || done[kind] {
 			continue
 		}
 		done[kind] = true
 		if len(done) > huntShrinkKinds || ctx.Err() != nil {
-			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a different way; to shrink it: %sshrink %s\n",
+			fmt.Fprintf(c.stderr, "simrun: seed %d was not shrunk; to shrink it: %sshrink %s\n",
 				failed.Seed, campaign.SimrunCommand(), campaign.ShellQuote(failed.Folder))
 			continue
 		}
-		small := p.smallOf(ctx, failed)
-		if small == nil && ctx.Err() != nil {
+
+		small, err := c.smallOf(ctx, failed)
+		if err != nil {
+			fmt.Fprintf(c.stderr, "simrun: seed %d was not shrunk: %v\n", failed.Seed, err)
 			continue
 		}
-		if small == nil {
-			fmt.Fprintf(p.stderr, "simrun: seed %d was not shrunk: this build does not reproduce the run in %s\n", failed.Seed, failed.Folder)
-			continue
-		}
-		if err := p.printSmall(small); err != nil {
+		if err := c.printSmall(failed.Seed, small); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// smallOf shrinks a failure that a hunt found, or returns nil if the run cannot be replayed. It reuses an earlier
-// result that had at least as many attempts.
-func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) *smallRun {
+// smallOf shrinks a failure that a hunt found. It reuses an earlier result that had at least as many attempts.
+func (c *commands) smallOf(ctx context.Context, failed *campaign.Outcome) (*smallRun, error) {
 	dir := filepath.Join(failed.Folder, campaign.SmallName)
-	stop := grace.Over(ctx, 0)
-	if kept, attempts := keptSmall(dir, failed, stop); kept != nil && attempts >= p.attempts {
-		return &smallRun{Outcome: kept.Outcome, text: "as before; simrun shrink shrinks it again"}
+	kept := c.keptSmall(ctx, dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: c.attempts})
+	if kept != nil {
+		return &smallRun{Outcome: kept.outcome().Outcome, size: "as before; simrun shrink shrinks it again"}, nil
 	}
-	again := failsAgain(failed.Folder, stop)
-	if again == nil || again.TraceHash != failed.TraceHash {
-		return nil
+
+	again := c.failsAgain(ctx, failed.Folder)
+	switch {
+	case ctx.Err() != nil:
+		return nil, errors.New("interrupted")
+	case again == nil || again.outcome().TraceHash != failed.TraceHash:
+		return nil, fmt.Errorf("this build does not reproduce the run in %s", failed.Folder)
 	}
-	if !p.json {
-		fmt.Fprintf(p.stderr, "simrun: shrinking seed %d with up to %d attempts\n", failed.Seed, p.attempts)
+	if !c.json {
+		fmt.Fprintf(c.stderr, "simrun: shrinking seed %d with up to %d attempts\n", failed.Seed, c.attempts)
 	}
-	return p.shrinkRun(ctx, again, dir, p.attempts, shrinkTime(p.attempts, huntShrinkRuns, huntShrinkTime))
+	return c.shrinkRun(ctx, again, dir, c.attempts, c.subject.shrinkBudget().timeFor(c.attempts)), nil
 }
 
-func (p *program) printSmall(small *smallRun) error {
+// printSmall prints the result of shrinking a seed of a hunt, which has already shown the failure in full.
+func (p *program) printSmall(seed uint64, small *smallRun) error {
 	if p.json {
-		line := small.line()
-		line.Type = "smaller"
-		return campaign.WriteLine(p.stdout, line)
+		return campaign.WriteLine(p.stdout, small.line("smaller"))
 	}
-	lines := append([]string{fmt.Sprintf("seed %d, shrunk: %s", small.Seed, small.text)}, small.Story...)
+	lines := []string{small.storyText(seed)}
 	if f := small.Failure; f != nil {
 		what, _, _ := strings.Cut(f.Detail, "\n")
 		what, _, _ = strings.Cut(what, ": {") // The story has the state that such a dump shows.
@@ -294,4 +230,18 @@ func (p *program) printSmall(small *smallRun) error {
 		lines = append(lines, small.Repeat())
 	}
 	return p.print(strings.Join(lines, "\n  ") + "\n")
+}
+
+// storyText returns the run's size and its story, without a final newline. seed is that of the original run, because a
+// shrunk plan may have another.
+func (s *smallRun) storyText(seed uint64) string {
+	return strings.Join(append([]string{fmt.Sprintf("seed %d, shrunk: %s", seed, s.size)}, s.Story...), "\n  ")
+}
+
+// line returns the run as a line of --json with the given type.
+func (s *smallRun) line(kind string) campaign.SeedLine {
+	l := s.Line()
+	l.Type = kind
+	l.Interrupted = s.interrupted
+	return l
 }

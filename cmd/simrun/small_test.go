@@ -63,13 +63,13 @@ func TestInterruptionKeepsTheSmallerRun(t *testing.T) {
 	fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir, "--shrink", "20")
 	folder := filepath.Join(dir, "seed-1")
 	small := filepath.Join(folder, campaign.SmallName)
-	before := failsAgain(small, nil)
+	c := newCoreCommands(&program{stdout: io.Discard, stderr: io.Discard})
+	before := c.failsAgain(t.Context(), small).outcome()
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	p := program{stdout: io.Discard, stderr: io.Discard}
-	got := p.shrinkRun(ctx, failsAgain(folder, nil), small, 100, 0)
-	if after := failsAgain(small, nil); after.TraceHash != before.TraceHash || !got.line().Interrupted {
-		t.Errorf("%d decisions were left, and now %d: %s", before.Result.Tape.Faults(), after.Result.Tape.Faults(), got.text)
+	got := c.shrinkRun(ctx, c.failsAgain(t.Context(), folder), small, 100, 0)
+	if after := c.failsAgain(t.Context(), small).outcome(); after.TraceHash != before.TraceHash || !got.line("run").Interrupted {
+		t.Errorf("%d decisions were left, and now %d: %s", before.Result.Tape.Faults(), after.Result.Tape.Faults(), got.size)
 	}
 }
 

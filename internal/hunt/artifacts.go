@@ -3,10 +3,8 @@ package campaign
 import (
 	"bufio"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -18,55 +16,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// The files in the directory of a failing seed. They are written in this order, the smallest and most important first:
+// The directory of a failing run of the simulator has these files, besides those that every directory has (see
+// folder.go):
 //
 //	repro.json    seed, code version, scenario and tape
-//	summary.txt   the failure, its timeline, and the command that repeats it
 //	scenario.json the whole run as a scenario; only for a shrunk run or a short run of a given scenario
 //	history.json  the clients' requests and answers
-//	report.html   a page that explains the run
 //	trace.jsonl   the events, one JSON object per line; of a long run only the last ones
 const (
-	summaryName  = "summary.txt"
 	scenarioName = "scenario.json"
 	traceName    = "trace.jsonl"
 	historyName  = "history.json"
-	reportName   = "report.html"
 )
-
-// CheckDir returns an error if the directories of failing seeds could not be written under dir, so that a caller can
-// find out before any seed runs. It removes everything that it creates.
-func CheckDir(dir string) error {
-	if dir == "" {
-		return nil
-	}
-	// missing is the topmost directory that does not exist yet; it and those below it are removed again. A dangling
-	// symbolic link counts as existing, and must not be removed.
-	missing := ""
-	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {
-		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) || d == filepath.Dir(d) {
-			break
-		}
-		missing = d
-	}
-	err := os.MkdirAll(dir, 0o755)
-	if err == nil {
-		var f *os.File
-		if f, err = os.CreateTemp(dir, ".writable-"); err == nil {
-			_, err = f.WriteString("can this directory be written to?\n")
-			err = errors.Join(err, f.Close(), os.Remove(f.Name()))
-		}
-	}
-	for d := filepath.Clean(dir); missing != ""; d = filepath.Dir(d) {
-		if os.Remove(d) != nil || d == missing { // Another process may have created files there.
-			break
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("the output of failing seeds cannot be written to %s: %w", dir, err)
-	}
-	return nil
-}
 
 // leaveFolder runs a failing seed again to record it, and writes its directory. If the two runs differ, the verdict
 // becomes nondeterminism, whatever else was wrong. Files that could not be written are listed in out.NotWritten. If the
@@ -177,54 +138,50 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 		return
 	}
 	repro := reproOf(out, so, r)
-	f := folder{dir: dir, create: o.create}
-	theirs := hasOwnScenario(dir)
-	if f.write(reproName, repro.write) {
-		out.Folder = dir
+	// about selects the description of a file, which depends on whether simrun can repeat the run.
+	about := func(builtIn, foreign string) string {
+		if out.Command != "" {
+			return foreign
+		}
+		return builtIn
 	}
-	has := r.History != nil // A run that panicked early has no history.
-	others := []string{reproName}
-	scenario := o.directed(so, r)
-	if scenario != nil && theirs {
-		scenario, f.failed = nil, append(f.failed, scenarioName+": the existing file was written by hand")
-	}
-	if scenario != nil {
-		others = append(others, scenarioName)
-	}
-	if isInputScenario(dir, so.Scenario) { // An earlier run wrote it, but the user may have edited it since.
-		scenario, theirs = nil, true
-	}
-	if has {
-		others = append(others, historyName)
-	}
-	others = append(others, reportName, traceName)
-	f.write(summaryName, func(w io.Writer) error {
-		_, err := io.WriteString(w, summaryFileText(out, r, repro.Code, others))
-		return err
-	})
-	if scenario != nil {
-		f.write(scenarioName, func(w io.Writer) error { return writeIndented(w, scenario) })
-	} else if !theirs {
+	c := Contents{Code: repro.Code, Sections: sectionsOf(out, r), Record: File{Name: reproName, Write: repro.write,
+		About: "the seed, code version, scenario and recorded decisions, for " + about("simrun replay", "the command above")}}
+
+	switch scenario, theirs := o.directed(so, r), hasOwnScenario(dir); {
+	case scenario != nil && theirs:
+		out.NotWritten = append(out.NotWritten, scenarioName+": the existing file was written by hand")
+	case theirs || isInputScenario(dir, so.Scenario): // An earlier run wrote the latter, but the user may have edited it since.
+	case scenario != nil:
+		c.Others = append(c.Others, File{Name: scenarioName,
+			About: "the same run without a seed" + about(": for simrun run --scenario, or to keep as a test",
+				", to keep as a test with simtest.ScenarioFile"),
+			Write: func(w io.Writer) error { return writeIndented(w, scenario) }})
+	default:
 		_ = os.Remove(filepath.Join(dir, scenarioName)) // left by an earlier run, if it exists
 	}
-	if has {
-		f.write(historyName, func(w io.Writer) error { return r.History.Write(w, r.Model) })
+	if r.History != nil { // A run that panicked early has no history.
+		c.Others = append(c.Others, File{Name: historyName,
+			About: "the clients' requests and answers" + about(", for simrun check", ""),
+			Write: func(w io.Writer) error { return r.History.Write(w, r.Model) }})
 	}
-	f.write(reportName, func(w io.Writer) error {
+	writeReport := func(w io.Writer) error {
 		if traced.Abandoned {
 			return errOutOfTime
 		}
 		return explain(w, out, r, events, repro.Code, nil)
-	})
-	f.write(traceName, func(w io.Writer) error {
+	}
+	writeTrace := func(w io.Writer) error {
 		lines := newTraceLines(w)
 		lines.skip = count - traceEventsMax
 		if traced.Abandoned || trace(lines.add).Abandoned {
 			return errOutOfTime
 		}
 		return lines.flush()
-	})
-	out.NotWritten = f.failed
+	}
+	c.Others = append(c.Others, ReportFile(writeReport),
+		File{Name: traceName, About: "the events, one per line; of a long run, the last 200,000", Write: writeTrace})
+	out.writeFolder(&folder{dir: dir, create: o.create}, &c)
 }
 
 // recordSummary saves a failure whose tape there was no time to record. The summary has the command that runs the seed
@@ -235,62 +192,19 @@ func (o *Options) recordSummary(out *Outcome, begun *sim.Result, dir string) {
 		out.NotWritten = []string{err.Error()}
 		return
 	}
-	f := folder{dir: dir, create: o.create}
-	f.write(summaryName, func(w io.Writer) error {
-		_, err := io.WriteString(w, summaryFileText(out, begun, ThisCode(), nil))
-		return err
-	})
-	out.NotWritten = append(f.failed, "all but "+filepath.Join(dir, summaryName)+": interrupted")
+	out.writeFolder(&folder{dir: dir, create: o.create}, &Contents{Code: ThisCode(), Sections: sectionsOf(out, begun)})
+	out.NotWritten = append(out.NotWritten, "all but "+filepath.Join(dir, summaryName)+": interrupted")
 }
 
-// folder writes files into a directory, each completely or not at all.
-type folder struct {
-	dir    string
-	create func(name string) (io.WriteCloser, error)
-	failed []string // what could not be written, and why
-}
-
-// createFile creates a file on a real disk.
-func createFile(name string) (io.WriteCloser, error) { return os.Create(name) }
-
-// write writes a file and reports whether that succeeded. If not, it removes the incomplete
-// file, because the other files need the space, and keeps an older file of that name.
-func (f *folder) write(name string, content func(io.Writer) error) bool {
-	err := f.tryWrite(name, content)
-	if err != nil {
-		f.failed = append(f.failed, fmt.Sprintf("%s: %v", name, err))
+// sectionsOf returns what summary.txt says about a run of the simulator.
+func sectionsOf(o *Outcome, r *sim.Result) []Section {
+	return []Section{
+		{"Scenario", r.Scenario.String()},
+		{"Statistics", fmt.Sprintf("%d steps, %d message deliveries in %s\n%d operations, %d acknowledged, %d with unknown outcome\n%d leader changes, %d snapshots installed, %d losses of unsynced writes",
+			o.Steps, o.Deliveries, nanosText(o.SimulatedNanos),
+			o.Operations, o.Acknowledged, o.UnknownOps, o.LeaderChanges, o.SnapshotsInstalled, o.UnsyncedLost)},
+		{"Rarest coverage marks", markText(rareMarks(&o.Marks))},
 	}
-	return err == nil
-}
-
-func (f *folder) tryWrite(name string, content func(io.Writer) error) (err error) {
-	if err := os.MkdirAll(f.dir, 0o755); err != nil {
-		return err
-	}
-	essential := name == reproName
-	name = filepath.Join(f.dir, name)
-	part := name + ".part"
-	file, err := f.create(part)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		// A model may panic when it describes its operations.
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-		err = errors.Join(err, file.Close())
-		if err == nil {
-			err = os.Rename(part, name)
-		}
-		if err != nil {
-			_ = os.Remove(part)
-		}
-	}()
-	if essential {
-		return content(file)
-	}
-	return content(&limitedWriter{file, fileBytesMax})
 }
 
 // traceLines writes events as JSON lines. After the first error it writes nothing more;

@@ -62,8 +62,9 @@ type Options struct {
 	// OnCall is sim.Options.OnCall. Run calls it from several goroutines.
 	OnCall func(sim.Call)
 	// Execute, if not nil, runs a seed in place of the simulator, and is called from several goroutines. The campaign
-	// then only schedules the seeds and sums up their outcomes: it writes no files and repeats no seed.
-	Execute func(seed uint64) *Outcome
+	// then repeats no seed, and leaves the directory of a failure to Outcome.Save. Execute may return nil if ctx is
+	// done before the run has a verdict.
+	Execute func(ctx context.Context, seed uint64) *Outcome
 	// Executor identifies the program that Execute runs. Shards resume and merge only if they agree on it.
 	Executor string
 	// Dir is the directory under which each failing seed gets its own directory. If it is empty, nothing is written.
@@ -199,7 +200,13 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	workers.stop = func() bool { return running.Err() != nil }
 	o.stop = grace.Over(ctx, graceInterrupted)
 
-	run := func(n uint64) *Outcome { return workers.runSeed(o.Shard.seed(o.Base, done+n)) }
+	run := func(n uint64) *Outcome {
+		seed := o.Shard.seed(o.Base, done+n)
+		if o.Execute == nil {
+			return workers.runSeed(seed)
+		}
+		return cmp.Or(o.Execute(running, seed), &Outcome{Seed: seed, abandoned: true})
+	}
 	gap := false // an earlier seed was abandoned
 	s.Interrupted = pool.Run(ctx, p, run, func(_ uint64, out *Outcome) (more bool) {
 		// Beyond a gap only failures matter. A shard finds them again, because it resumes at the gap.
@@ -208,14 +215,20 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 			return true
 		}
 
-		if out.Failed() && !out.misused() && o.Dir != "" && o.Execute == nil {
+		if out.Failed() && !out.misused() && o.Dir != "" {
 			if o.Found != nil {
 				o.Found(out)
 			}
-			o.leaveFolder(out) // The workers keep running meanwhile.
+			// The workers keep running meanwhile.
+			if o.Execute == nil {
+				o.leaveFolder(out)
+			} else if out.Save != nil {
+				out.Save(o.Dir)
+			}
 		}
+		out.Save = nil // It holds the whole run, and the summary keeps the outcome.
 		s.add(out)
-		if o.Each != nil { // first, because it may set the Folder of an outcome from Execute
+		if o.Each != nil {
 			o.Each(out)
 		}
 		if kept != nil && !out.misused() {
@@ -235,12 +248,12 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	return s, nil
 }
 
-// RunSeed runs one seed as a campaign would, and writes its directory if it fails.
+// RunSeed runs one seed of the simulator as a campaign would, and writes its directory if it fails.
 func (o Options) RunSeed(seed uint64) *Outcome {
 	o.setDefaults()
 	out := o.runSeed(seed)
 	switch {
-	case !out.Failed() || out.misused() || o.Execute != nil:
+	case !out.Failed() || out.misused():
 	case o.Dir != "":
 		o.leaveFolder(out)
 	default:
@@ -251,9 +264,6 @@ func (o Options) RunSeed(seed uint64) *Outcome {
 
 // runSeed runs one seed with its branches. It runs one seed in twenty a second time, to detect nondeterminism.
 func (o *Options) runSeed(seed uint64) *Outcome {
-	if o.Execute != nil {
-		return o.Execute(seed)
-	}
 	first := o.search(seed)
 	if o.Command != nil {
 		first.Command = o.Command(seed)

@@ -371,7 +371,7 @@ func chatty(o *sim.Options) *sim.Result {
 func TestFullDisk(t *testing.T) {
 	d := &smallDisk{free: 1 << 30}
 	s := mustRun(t, Options{Base: 3, Seeds: 1, Dir: t.TempDir(), simulate: chatty, create: d.create})
-	if want := []string{reproName, summaryName, historyName, reportName, traceName}; !slices.Equal(d.names, want) {
+	if want := []string{reproName, summaryName, historyName, ReportName, traceName}; !slices.Equal(d.names, want) {
 		t.Errorf("written in the order %v, want %v", d.names, want)
 	}
 	size := func(name string) int {
@@ -381,7 +381,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return int(info.Size())
 	}
-	repro, rest := size(reproName), size(summaryName)+size(historyName)+size(reportName)
+	repro, rest := size(reproName), size(summaryName)+size(historyName)+size(ReportName)
 	for _, tt := range []struct {
 		name     string
 		free     int // of the disk
@@ -431,7 +431,7 @@ func TestFullDisk(t *testing.T) {
 func TestPageInTheFolder(t *testing.T) {
 	s := mustRun(t, Options{Base: 3, Seeds: 1, Dir: t.TempDir(), simulate: chatty})
 	o := s.Failed[0]
-	page, err := os.ReadFile(filepath.Join(o.Folder, reportName))
+	page, err := os.ReadFile(filepath.Join(o.Folder, ReportName))
 	if err != nil {
 		t.Fatal(err)
 	}

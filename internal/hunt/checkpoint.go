@@ -271,7 +271,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 		}
 		o.Focus = c.Focus
 		if o.Folder != "" && c.Overlay != Overlay() { // The run fails only with that planted bug.
-			o.Command = replayCommand(c.Overlay, o.Folder)
+			o.Command = ReplayCommand(c.Overlay, o.Folder)
 		}
 		s.Failed = append(s.Failed, o)
 	}

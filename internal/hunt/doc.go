@@ -13,6 +13,8 @@
 //
 //   - [Run] runs a campaign and returns its [Summary]. Each failing seed gets a directory with a [Repro], a text
 //     summary, the client history, an HTML report and the trace.
+//   - [Options.Execute] lets a campaign run the seeds of another simulator, and [Outcome.WriteFolder] writes their
+//     directories.
 //   - [Single] runs one seed or replays a Repro. [Viewer] prints its events, and [Diff] compares two runs.
 //   - [Shard], [Checkpoint] and [Merge] split a campaign across processes, resume it, and combine the results.
 //

@@ -2,7 +2,6 @@ package campaign
 
 import (
 	"io"
-	"path/filepath"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/report"
@@ -75,13 +74,4 @@ func (o *Outcome) commands() []report.Command {
 			report.Command{What: "Find the critical decision", Text: simrun + "fate " + ShellQuote(o.Folder)})
 	}
 	return all
-}
-
-// ReportName returns the default file name for the run's report: report.html in the directory of a recorded run, or
-// seed-N.html in dir.
-func (s *Single) ReportName(dir string) string {
-	if s.Repro == nil {
-		return filepath.Join(dir, SeedFolder(s.Seed)+".html")
-	}
-	return filepath.Join(s.Folder, reportName)
 }

@@ -55,6 +55,9 @@ type Outcome struct {
 	// has not executed.
 	Reached []string
 	CPU     time.Duration
+	// Options.Execute may also set Save, which writes the run's directory below parent, and sets Folder and NotWritten.
+	// The campaign calls it only for a failure.
+	Save func(parent string)
 
 	TraceHash uint64
 	sim.Tally

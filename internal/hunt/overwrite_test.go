@@ -34,21 +34,17 @@ func TestForeignFilesAreKept(t *testing.T) {
 	run := func() *sim.Options {
 		return &sim.Options{Seed: 1, Source: choice.NewRecording(1), Workload: func() sim.Workload { return theirs{1} }}
 	}
-	for writer, write := range map[string]func(*Outcome, string){
-		"WriteArtifacts": func(out *Outcome, dir string) { WriteArtifacts(out, run(), dir) },
-		"WriteSmall":     func(out *Outcome, dir string) { WriteSmall(out, run(), dir, Origin{}) },
-	} {
-		for _, file := range []string{reproName, summaryName, historyName, reportName, traceName, originName} {
-			dir := t.TempDir()
-			name := filepath.Join(dir, file)
-			if err := os.WriteFile(name, []byte("{}"), 0o644); err != nil {
-				t.Fatal(err)
-			}
-			out := OutcomeOf(sim.Run(run()), "")
-			write(out, dir)
-			if got, err := os.ReadFile(name); string(got) != "{}" || len(out.NotWritten) == 0 {
-				t.Errorf("%s: %s holds %.20q (%v); not written: %q", writer, file, got, err, out.NotWritten)
-			}
+	for _, file := range []string{reproName, summaryName, historyName, ReportName, traceName, originName} {
+		dir := t.TempDir()
+		name := filepath.Join(dir, file)
+		if err := os.WriteFile(name, []byte("{}"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		out := OutcomeOf(sim.Run(run()), "")
+		WriteArtifacts(out, run(), dir)
+		out.WriteOrigin(Origin{})
+		if got, err := os.ReadFile(name); string(got) != "{}" || len(out.NotWritten) == 0 {
+			t.Errorf("%s holds %.20q (%v); not written: %q", file, got, err, out.NotWritten)
 		}
 	}
 }

@@ -94,7 +94,7 @@ func TestExplainedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	was, err := os.ReadFile(s.ReportName(""))
+	was, err := os.ReadFile(filepath.Join(s.Folder, ReportName))
 	if err != nil {
 		t.Fatal(err)
 	}

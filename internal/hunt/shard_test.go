@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -364,11 +365,54 @@ func TestParseShard(t *testing.T) {
 	}
 }
 
+// A shard saves the failures of another simulator in its own directory, and its checkpoint names them.
+func TestShardSavesFailuresOfAnExecutor(t *testing.T) {
+	dir, shard := t.TempDir(), Shard{1, 1}
+	mustRun(t, Options{Base: 1, Seeds: 1, Shard: shard, Dir: dir, Executor: "a build",
+		Execute: func(_ context.Context, seed uint64) *Outcome { return savedFailure(seed) }})
+	merged, err := Merge(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := filepath.Join(shard.folder(dir), "failure")
+	if got := merged.Failed[0].Repeat(); !strings.HasSuffix(got, " replay "+ShellQuote(want)) || !exists(filepath.Join(want, summaryName)) {
+		t.Errorf("the failure is repeated with %q, want a replay of %s, which has a summary", got, want)
+	}
+}
+
+// An interrupt does not lose a failure that has been waiting for an earlier seed to end.
+func TestInterruptKeepsLaterFailureOfAnExecutor(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	s, err := Run(ctx, Options{Base: 1, Seeds: 2, Jobs: 2, Dir: t.TempDir(),
+		Execute: func(ctx context.Context, seed uint64) *Outcome {
+			if seed == 1 {
+				<-ctx.Done()
+				return nil
+			}
+			interrupt()
+			return savedFailure(seed)
+		}})
+	if err != nil || !s.Interrupted || len(s.Failed) != 1 || s.Failed[0].Folder == "" {
+		t.Errorf("interrupted %t, with the failures %v and the error %v", s.Interrupted, s.Failed, err)
+	}
+}
+
+// savedFailure returns a failure as Options.Execute would.
+func savedFailure(seed uint64) *Outcome {
+	out := &Outcome{Seed: seed, Verdict: sim.Safety.String(), ExitCode: sim.Safety.ExitCode(), Failure: &sim.Failure{Property: "Mine"}}
+	out.Save = func(parent string) {
+		record := File{Name: "record", Write: func(io.Writer) error { return nil }}
+		out.WriteFolder(filepath.Join(parent, "failure"), &Contents{Record: record})
+	}
+	return out
+}
+
 func TestShardsOfAnotherExecutor(t *testing.T) {
 	dir := t.TempDir()
 	run := func(shard Shard, executor string) (*Summary, error) {
 		return Run(t.Context(), Options{Base: 1, Seeds: 10, Shard: shard, Dir: dir, Executor: executor,
-			Execute: func(seed uint64) *Outcome {
+			Execute: func(_ context.Context, seed uint64) *Outcome {
 				return &Outcome{Seed: seed, Verdict: "passed", TraceHash: seed, Reached: []string{"any", "odd"}[:1+seed%2]}
 			}})
 	}

@@ -67,12 +67,23 @@ func ParseTarget(word string) (*Single, error) {
 	return &Single{Seed: seed}, nil
 }
 
-// SingleOutcome is the result of Single.Run.
+// Recorded is what the record of a saved run says about it.
+type Recorded struct {
+	// TraceHash is "" for a record that the user has edited, which is not expected to repeat any run.
+	TraceHash         string
+	Verdict, Property string
+	Code              Code
+}
+
+// SingleOutcome is the result of a run outside a campaign.
 type SingleOutcome struct {
 	*Outcome
+	// Result is nil unless Single.Run has made the run.
 	Result *sim.Result
-	// Repro is the run that was replayed, or nil.
-	Repro *Repro
+	// Recorded describes the run that was replayed, or is nil.
+	Recorded *Recorded
+	// Inconclusive reports whether the run has passed without checking anything.
+	Inconclusive bool
 	// Loose reports whether decisions were removed from the tape before the replay, because
 	// scenarios are now drawn differently.
 	Loose bool
@@ -122,7 +133,10 @@ func (s *Single) Run() (*SingleOutcome, error) {
 	so.Stop = s.Stop
 	so.Trace = s.Trace
 	r := o.simulate(so)
-	out := &SingleOutcome{Outcome: OutcomeOf(r, so.Focus), Result: r, Repro: s.Repro, Watched: s.Trace != nil}
+	out := &SingleOutcome{Outcome: OutcomeOf(r, so.Focus), Result: r, Watched: s.Trace != nil}
+	if p := s.Repro; p != nil {
+		out.Recorded = &Recorded{TraceHash: p.TraceHash, Verdict: p.Verdict, Property: p.Property, Code: p.Code}
+	}
 	out.Loose = s.Repro != nil && !s.Repro.ScenarioGiven && so.Scenario != nil
 	out.Forks = so.Forks
 	out.Command, out.Folder = s.Command, s.Folder
@@ -166,14 +180,14 @@ func begunWith(so *sim.Options, source *choice.Source) (s sim.Scenario) {
 
 // Repeated reports whether a replay made the same run as the recorded one.
 func (o *SingleOutcome) Repeated() bool {
-	return o.Repro != nil && o.Repro.TraceHash == hashText(o.TraceHash)
+	return o.Recorded != nil && o.Recorded.TraceHash == hashText(o.TraceHash)
 }
 
 // drifted reports whether a replay proves nothing about the recorded run, because it diverged from the tape and did not
 // reach the same failure. Running past the end of the tape does not count: the recorded run ended there only because it
 // failed.
 func (o *SingleOutcome) drifted() bool {
-	r := o.Repro
+	r := o.Recorded
 	if o.Stopped || o.Repeated() || (o.Failed() && o.Verdict == r.Verdict && o.Failure.Property == r.Property) {
 		return false
 	}
@@ -185,8 +199,8 @@ func (o *SingleOutcome) drifted() bool {
 // Line returns the outcome as a line of --json.
 func (o *SingleOutcome) Line() SeedLine {
 	l := o.Outcome.Line()
-	if o.Repro != nil {
-		l.ExpectedTraceHash = o.Repro.TraceHash
+	if o.Recorded != nil {
+		l.ExpectedTraceHash = o.Recorded.TraceHash
 	}
 	return l
 }

@@ -34,6 +34,10 @@ type Summary struct {
 	Missing, Unfinished, Repeated []uint64
 	// NotSaved is the error from saving a shard's final checkpoint, or nil.
 	NotSaved error
+	// The caller of a campaign with an Executor may set these. Doubt says why the campaign proves nothing although no
+	// seed has failed, and Notes are further lines of the summary as text.
+	Doubt string
+	Notes []Section
 
 	Interrupted bool
 	// Verdicts counts the seeds by verdict.
@@ -204,14 +208,15 @@ func (s *Summary) measure() {
 func (s *Summary) finish() { s.measure() }
 
 // ExitCode returns the exit code of the first seed that failed; an interrupted
-// campaign has its own. It is ExitUsage if a step of the scenario's schedule has run in none of the seeds.
+// campaign has its own. It is ExitUsage if a step of the scenario's schedule has run in none of the seeds,
+// or if there is a Doubt.
 func (s *Summary) ExitCode() int {
 	switch {
 	case s.Interrupted:
 		return ExitInterrupted
 	case len(s.Failed) > 0:
 		return s.Failed[0].ExitCode
-	case s.vacuous():
+	case s.vacuous() || s.Doubt != "":
 		return ExitUsage
 	}
 	return ExitPassed
@@ -266,9 +271,9 @@ type SeedLine struct {
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 
-// SummaryLine is the last line of a campaign, or of a merge of its shards. For a shard, Seeds and all counts cover only
-// that shard.
-type SummaryLine struct {
+// HuntLine has the fields that the last line of every campaign has, or of a merge of its shards. For a shard, Seeds and
+// all counts cover only that shard.
+type HuntLine struct {
 	Type     string `json:"type"`     // "summary"
 	Base     uint64 `json:"base"`     // the first seed
 	Seeds    uint64 `json:"seeds"`    // the number of finished seeds
@@ -287,7 +292,6 @@ type SummaryLine struct {
 	Jobs        int    `json:"jobs"`            // the number of workers
 	Focus       string `json:"focus,omitempty"` // the features that were given with --focus
 	Totals
-	Checked
 
 	// Shard is the shard's number, and Shards the number of shards. A hunt without shards has neither, and a merge has
 	// only Shards.
@@ -298,6 +302,12 @@ type SummaryLine struct {
 	Missing    []uint64 `json:"missing_shards,omitempty"`
 	Unfinished []uint64 `json:"unfinished_shards,omitempty"`
 	Repeated   []uint64 `json:"repeated_shards,omitempty"`
+}
+
+// SummaryLine is the last line of a campaign without an Executor.
+type SummaryLine struct {
+	HuntLine
+	Checked
 
 	Marks       map[string]uint64 `json:"marks"`         // how often each coverage mark was reached
 	MarkSeeds   map[string]uint64 `json:"mark_seeds"`    // in how many seeds each was reached
@@ -337,16 +347,22 @@ func (o *Outcome) Line() SeedLine {
 	return l
 }
 
-// Line returns the summary as a line of --json.
-func (s *Summary) Line() SummaryLine {
-	l := SummaryLine{
+// HuntLine returns the part of the summary that every simulator has, for --json.
+func (s *Summary) HuntLine() HuntLine {
+	return HuntLine{
 		Type: "summary", Base: s.Base, Seeds: s.Seeds, Failures: s.Failures, Failed: Groups(s.Failed),
 		SimulatedSeconds: seconds(s.SimulatedNanos), RealSeconds: s.Real.Seconds(), CPUSeconds: s.CPU.Seconds(),
 		TraceHash: hashText(s.TraceHash()),
 		Verdicts:  s.Verdicts, Interrupted: s.Interrupted, ExitCode: s.ExitCode(), Jobs: s.Jobs, Focus: s.Focus, Totals: s.Totals,
-		Marks: map[string]uint64{}, MarkSeeds: map[string]uint64{}, MarksAtZero: s.MarksAtZero(), Faults: map[string]uint64{},
-		Recovery: s.recoveryLine(), Checked: s.Checked,
 		Shard: s.Shard.Number, Shards: s.Shard.Of, Missing: s.Missing, Unfinished: s.Unfinished, Repeated: s.Repeated,
+	}
+}
+
+// Line returns the summary as a line of --json.
+func (s *Summary) Line() SummaryLine {
+	l := SummaryLine{
+		HuntLine: s.HuntLine(), Checked: s.Checked, Recovery: s.recoveryLine(),
+		Marks: map[string]uint64{}, MarkSeeds: map[string]uint64{}, MarksAtZero: s.MarksAtZero(), Faults: map[string]uint64{},
 	}
 	l.MarkPairs, _ = s.pairs.seen()
 	l.NewMarkPairs = s.newPairs()

@@ -94,7 +94,7 @@ func (o *Outcome) repeat(flags string) string {
 	case o.Command != "":
 		return o.Command
 	case o.Folder != "":
-		command = replayCommand(Overlay(), o.Folder)
+		command = ReplayCommand(Overlay(), o.Folder)
 		if flags != "" && Overlay() != "" {
 			flags = "-- " + flags
 		}
@@ -107,9 +107,9 @@ func (o *Outcome) repeat(flags string) string {
 	return strings.TrimSpace(command + " " + flags)
 }
 
-// replayCommand returns the command that replays a directory written by a program with that overlay. Commands for an
+// ReplayCommand returns the command that replays a directory written by a program with that overlay. Commands for an
 // overlay use go run, because bugbank works only in a checkout.
-func replayCommand(overlay, folder string) string {
+func ReplayCommand(overlay, folder string) string {
 	if overlay != "" {
 		return "go run ./cmd/bugbank replay " + ShellQuote(folder)
 	}
@@ -158,67 +158,6 @@ func nanosText(n uint64) string {
 	return fmt.Sprintf("%d.%03d s", n/1e9, n%1e9/1e6)
 }
 
-// contents describes the files in a failing seed's directory.
-var contents = map[string]string{
-	reproName:    "the seed, code version, scenario and recorded decisions, for simrun replay",
-	scenarioName: "the same run without a seed: for simrun run --scenario, or to keep as a test",
-	traceName:    "the events, one per line; of a long run, the last 200,000",
-	historyName:  "the clients' requests and answers, for simrun check",
-	reportName:   "the full report, to open in a browser",
-}
-
-// foreignContents replaces those descriptions for a run that simrun cannot repeat.
-var foreignContents = map[string]string{
-	reproName:    "the seed, code version, scenario and recorded decisions, for the command above",
-	scenarioName: "the same run without a seed, to keep as a test with simtest.ScenarioFile",
-	historyName:  "the clients' requests and answers",
-}
-
-// summaryFileText returns the text of summary.txt, with the most important sections first.
-func summaryFileText(o *Outcome, r *sim.Result, code Code, others []string) string {
-	var b strings.Builder
-	section := func(title, text string) {
-		if text = strings.TrimRight(text, "\n"); text != "" {
-			fmt.Fprintf(&b, "\n%s\n  %s\n", title, strings.ReplaceAll(text, "\n", "\n  "))
-		}
-	}
-	fmt.Fprintf(&b, "seed %d: %s", o.Seed, o.Verdict)
-	if f := o.Failure; f != nil {
-		fmt.Fprintf(&b, ": %s\n", f.Property)
-		if m := f.Meaning; m != "" {
-			fmt.Fprintf(&b, "%s\n", m)
-		}
-		section("What happened", f.Detail)
-		section("Where", whereText(f))
-	} else {
-		b.WriteByte('\n')
-	}
-	repeat := o.repeat("")
-	if watch := o.repeat("--trace"); watch != repeat {
-		repeat += "\n" + watch
-	}
-	section("Repeat it", repeat)
-	section("Timeline", strings.Join(o.Story, "\n"))
-	if atSign.MatchString(b.String()) {
-		section("Notation", notation)
-	}
-	section("Scenario", r.Scenario.String())
-	section("Statistics", fmt.Sprintf("%d steps, %d message deliveries in %s\n%d operations, %d acknowledged, %d with unknown outcome\n%d leader changes, %d snapshots installed, %d losses of unsynced writes",
-		o.Steps, o.Deliveries, nanosText(o.SimulatedNanos),
-		o.Operations, o.Acknowledged, o.UnknownOps, o.LeaderChanges, o.SnapshotsInstalled, o.UnsyncedLost))
-	section("Rarest coverage marks", markText(rareMarks(&o.Marks)))
-	section("Made by", fmt.Sprintf("%s\ntrace hash %s", code.text(), hashText(o.TraceHash)))
-	for i, name := range others {
-		what := contents[name]
-		if own, ok := foreignContents[name]; ok && o.Command != "" {
-			what = own
-		}
-		others[i] = fmt.Sprintf("%-13s %s", name, what)
-	}
-	section("Other files in this directory", strings.Join(others, "\n"))
-	return b.String()
-}
-
 // WriteText writes the outcome of one run.
 func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	var b strings.Builder
@@ -227,12 +166,14 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 		fmt.Fprintf(&b, "before the failure:\n  %s\n\n", strings.Join(o.Story, "\n  "))
 	}
 	switch {
-	case o.Failed() && (o.Repro != nil || o.Failure == nil):
+	case o.Failed() && (o.Recorded != nil || o.Failure == nil):
 		o.headline(&b, st)
 	case o.Failed():
 		if err := o.Outcome.WriteText(&b, st); err != nil {
 			return err
 		}
+	case o.Inconclusive:
+		fmt.Fprintf(&b, "seed %d  %s (the timeline says why)\n", o.Seed, st.warn("inconclusive"))
 	case o.Stopped:
 		fmt.Fprintf(&b, "seed %d  %s so far\n", o.Seed, st.good(o.Verdict))
 	default:
@@ -244,12 +185,12 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 		fmt.Fprintf(&b, "  recovered in %d ticks (limit %d)\n", o.RecoveryTicks, o.RecoveryBoundTicks)
 	}
 	fmt.Fprintf(&b, "  trace hash %s\n", hashText(o.TraceHash))
-	if o.Repro != nil && !o.Stopped {
+	if o.Recorded != nil && o.Recorded.TraceHash != "" && !o.Stopped {
 		if o.Repeated() {
 			fmt.Fprintf(&b, "  %s\n", st.good("repeats the recorded run exactly"))
 		} else {
-			fmt.Fprintf(&b, "  %s\n", st.warn("differs from the recorded run, whose trace hash is "+o.Repro.TraceHash))
-			if here, then := ThisCode(), o.Repro.Code; !here.exact(then) {
+			fmt.Fprintf(&b, "  %s\n", st.warn("differs from the recorded run, whose trace hash is "+o.Recorded.TraceHash))
+			if here, then := ThisCode(), o.Recorded.Code; !here.exact(then) {
 				fmt.Fprintf(&b, "  recorded by commit %s%s; this is commit %s%s\n", then.Commit, overlayText(then), here.Commit, overlayText(here))
 			}
 		}
@@ -299,7 +240,10 @@ func (s *Summary) ProgressText(st Style) string {
 	if s.Failures > 0 {
 		text += ", " + st.bad(fmt.Sprintf("%d failed", s.Failures))
 	}
-	text += fmt.Sprintf("  %s simulated, %sx real time  %s faults", spanText(s.SimulatedNanos), humanize.Comma(int64(s.speed())), short(s.faults()))
+	text += fmt.Sprintf("  %s simulated, %sx real time", spanText(s.SimulatedNanos), humanize.Comma(int64(s.speed())))
+	if s.Executor == "" {
+		text += "  " + short(s.faults()) + " faults"
+	}
 	if s.For > 0 {
 		text += fmt.Sprintf("  %s left", max(s.For-s.Real, 0).Round(time.Second))
 	}
@@ -333,6 +277,8 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		how = st.warn("none finished")
 	case s.vacuous():
 		how = st.bad("none ran the whole schedule")
+	case s.Doubt != "":
+		how = st.bad(s.Doubt)
 	}
 	switch merged := s.Shard.Of > 0 && s.Shard.Number == 0; {
 	case s.Interrupted && merged:
@@ -357,16 +303,11 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 	row("simulated", "%s in %s (%s of CPU), %sx real time", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), humanize.Comma(int64(s.speed())))
 	row("deliveries", "%s messages in %s steps", humanize.Comma(int64(s.Deliveries)), humanize.Comma(int64(s.Steps)))
 	row("operations", "%s; %s acknowledged, %s with unknown outcome", humanize.Comma(int64(s.Operations)), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))
-	if coverage {
-		row("recovery", "%s", s.recoveryText())
+	if s.Executor == "" {
+		s.simulatorRows(row, coverage)
 	}
-	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
-		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
-	if text := s.drillsText(); text != "" {
-		row("drills", "%s", text)
-	}
-	if coverage && s.Branches > 0 {
-		row("branches", "%s from rare situations", english.Plural(int(s.Branches), "further run", ""))
+	for _, note := range s.Notes {
+		row(note.Title, "%s", note.Text)
 	}
 	alike := ", with identical results"
 	if s.Twice == 0 || s.Verdicts[nondeterminism] > 0 {
@@ -384,13 +325,6 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 		}
 	}
 
-	reached, missing := reachedText(scenario.FaultNames[:], s.FaultHits[:])
-	if coverage {
-		row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
-		s.coverageRows(row)
-	} else {
-		row("faults", "%s injected, %s kinds", humanize.Comma(int64(s.faults())), reached)
-	}
 	if text := exercised.SkippedByAll(s.Reached, s.Seeds); text != "" {
 		fmt.Fprintf(&b, "\n%s\n", text)
 	}
@@ -404,6 +338,29 @@ func (s *Summary) write(w io.Writer, st Style, coverage bool) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// simulatorRows adds what only the runs of package sim count.
+func (s *Summary) simulatorRows(row func(name, format string, args ...any), coverage bool) {
+	if coverage {
+		row("recovery", "%s", s.recoveryText())
+	}
+	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
+		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
+	if text := s.drillsText(); text != "" {
+		row("drills", "%s", text)
+	}
+	if coverage && s.Branches > 0 {
+		row("branches", "%s from rare situations", english.Plural(int(s.Branches), "further run", ""))
+	}
+
+	reached, missing := reachedText(scenario.FaultNames[:], s.FaultHits[:])
+	if coverage {
+		row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
+		s.coverageRows(row)
+	} else {
+		row("faults", "%s injected, %s kinds", humanize.Comma(int64(s.faults())), reached)
+	}
 }
 
 func (s *Summary) recoveryText() string {

@@ -20,14 +20,14 @@
 # Seen with github.com/dgraph-io/badger/v4 v4.9.6 and go1.26.8 on linux/amd64. With an earlier workload, whose seeds and
 # messages differ, the output was:
 #
-#   seed 10 violates Durability with 2 of its 61 steps:
+#   seed 10, shrunk: violates Durability with 2 of its 61 steps
 #   the store has 146 records, but 191 were acknowledged
 #   control: seed 4294967306  passed: 181 requests, trace hash 3394b046b39486ea
-#   seed 117 violates No Crash with 47 of its 70 steps:
+#   seed 117, shrunk: violates No Crash with 47 of its 70 steps
 #   after the faults, the main function of db returns: Buffer length: 434858 greater than file size: 44.
 #   Manifest file might be corrupted
 #   control: seed 117  passed: 81 requests, trace hash 083ecccc8733e6e2
-#   seed 60 violates Durability with 31 of its 32 steps:
+#   seed 60, shrunk: violates Durability with 31 of its 32 steps
 #   in place of record 1, the store has record 24 with "00000024 00000024 00000024 00000024 0000"
 #   control: seed 60  passed: 23 requests, trace hash f917d896c1ca8af4
 #

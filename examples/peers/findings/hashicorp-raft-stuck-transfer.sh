@@ -13,7 +13,7 @@
 #
 # Seen with github.com/hashicorp/raft v1.7.3 and go1.26.8 on linux/amd64; the output, without the steps, was:
 #
-#   seed 13 violates Recovery with 9 of its 17 steps:
+#   seed 13, shrunk: violates Recovery with 9 of its 17 steps
 #   "a leader accepts writes" fails on b: leadership transfer in progress
 #   1 in chan send on {b}:
 #       raft.(*Raft).leadershipTransfer at raft.go:1002

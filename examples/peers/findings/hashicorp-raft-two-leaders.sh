@@ -13,7 +13,7 @@
 # Seen with github.com/hashicorp/raft v1.7.3 and go1.26.8 on linux/amd64. The seeds and times are those of this
 # repository's commit 62527120, whose test had fewer kinds of fault. The output, without the steps, was:
 #
-#   seed 18 violates Agreement with 29 of its 127 steps:
+#   seed 18, shrunk: violates Agreement with 29 of its 127 steps
 #      8.912  --     a goroutine of b pauses for 933.283ms in raft.(*Raft).setLeader at raft.go:101
 #      9.151  c      election won: term=7 tally=2
 #      9.151  c      entering leader state

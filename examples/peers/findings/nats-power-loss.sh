@@ -13,7 +13,7 @@
 #
 #   1 seeds of the test TestJetStream from 1: 1 failed
 #     simulated    16s in 0s of CPU, with 6 steps
-#   seed 1 violates Durability with 1 of its 6 steps:
+#   seed 1, shrunk: violates Durability with 1 of its 6 steps
 #     at 3.9s: power-loss of all machines for 130.25ms
 #   sequence number 1 was acknowledged for m1, and again for m53
 #     10.227  --     on a, jetstream/$G/streams/S/msgs/1.blk loses its unsynced changes (35), and has 0 bytes instead of

@@ -117,7 +117,7 @@ func TestKilledRepetitionIsNoNondeterminism(t *testing.T) {
 		script := `echo >>runs; [ $(wc -l <runs) = ` + killed + ` ] && kill -KILL $$; echo '{}'`
 		r := &Runner{Program: "sh", Args: []string{"-c", script}, Dir: t.TempDir(), budget: budget{time.Hour, 1 << 30}}
 		run := r.Run(nil)
-		r.Repeat(run)
+		r.Repeat(t.Context(), run)
 		if run.Property != engine.ValidTest {
 			t.Errorf("run %s is killed: %q (%s)", killed, run.Property, run.Detail)
 		}

@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
@@ -16,11 +18,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 )
 
-// The files of a failure directory.
+// The files that only the directory of a failing plan has; see campaign.Contents.
 const (
 	planName     = "plan.json"
-	TimelineName = "timeline.txt"
-	ReportName   = "report.html" // see Run.WriteReport
+	timelineName = "timeline.txt"
 )
 
 // planKiBMax allows thousands of steps.
@@ -34,8 +35,18 @@ type Record struct {
 	Code     *campaign.Code  `json:"code,omitempty"`
 }
 
-// Save writes a run's plan and timeline to a directory, and returns its name. That is dir, unless dir holds anything
-// but the same run.
+// Recorded converts a record for package campaign.
+func (r Record) Recorded() *campaign.Recorded {
+	recorded := &campaign.Recorded{TraceHash: r.Hash, Property: string(r.Property), Code: campaign.Code{Commit: "unknown"}}
+	if r.Code != nil {
+		recorded.Code = *r.Code
+	}
+	return recorded
+}
+
+// Save writes the directory of a failing run, and returns its name, or "" if the plan could not be written. The name is
+// dir, unless dir holds anything but the same run: the user may have edited an earlier plan, and only unchanged source
+// repeats an earlier timeline.
 func (r *Run) Save(dir string) (string, error) {
 	code, hash := campaign.ThisCode(), fmt.Sprintf("%016x", r.Hash)
 	plan, _ := json.Marshal(r.Plan) // both have only numbers and strings
@@ -44,16 +55,47 @@ func (r *Run) Save(dir string) (string, error) {
 	if err := json.Indent(&text, fmt.Appendf(nil, "%s,%s\n", plan[:len(plan)-1], record[1:]), "", "  "); err != nil {
 		return "", err
 	}
-	if earlier, _ := os.ReadFile(filepath.Join(dir, planName)); r.Exact && bytes.Equal(earlier, text.Bytes()) {
-		return dir, nil
+	earlier, _ := os.ReadFile(filepath.Join(dir, planName))
+	if !r.Exact || !bytes.Equal(earlier, text.Bytes()) {
+		var err error
+		dir, err = output.NewDir(dir)
+		if err != nil {
+			return "", err
+		}
 	}
-	dir, err := output.NewDir(dir)
-	if err != nil {
-		return "", err
+
+	writePlan := func(w io.Writer) error {
+		_, err := text.WriteTo(w)
+		return err
 	}
-	timeline := fmt.Appendf(nil, "%s: %s\n%s\n\n%s", r.Property, r.Plan.Meaning(r.Property), r.Detail, r.Timeline)
-	return dir, errors.Join(os.WriteFile(filepath.Join(dir, planName), text.Bytes(), 0o644),
-		os.WriteFile(filepath.Join(dir, TimelineName), timeline, 0o644))
+	writeTimeline := func(w io.Writer) error {
+		_, err := fmt.Fprintf(w, "%s: %s\n%s\n\n%s", r.Property, r.Plan.Meaning(r.Property), r.Detail, r.Timeline)
+		return err
+	}
+	out := r.Outcome()
+	out.WriteFolder(dir, &campaign.Contents{
+		Record: campaign.File{Name: planName, About: "the seed, code version and steps, for simrun replay", Write: writePlan},
+		Others: []campaign.File{
+			{Name: timelineName, About: "the violation, the faults and the machines' logs", Write: writeTimeline},
+			campaign.ReportFile(func(w io.Writer) error { return r.WriteReport(w, out.Repeat()) }),
+		},
+		Sections: []campaign.Section{{Title: "Steps", Text: strings.Join(r.StepLines(), "\n")}},
+		Code:     code,
+	})
+	if len(out.NotWritten) > 0 {
+		return out.Folder, errors.New(strings.Join(out.NotWritten, "; "))
+	}
+	return out.Folder, nil
+}
+
+// StepLines describes the steps of the run's plan, one per line.
+func (r *Run) StepLines() []string {
+	var lines []string
+	_, steps := r.Plan.Schedule()
+	for _, s := range steps {
+		lines = append(lines, fmt.Sprintf("at %v: %s", s.At, r.Plan.Describe(s)))
+	}
+	return lines
 }
 
 // SaveDisks runs a plan again, and moves the machines' directories, as they are at its end, to engine.MachinesName in an

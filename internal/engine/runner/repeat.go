@@ -9,9 +9,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 )
 
-// Repeat runs a plan again, and turns the first run into a violation of engine.Determinism if the two differ.
-func (r *Runner) Repeat(first *Run) {
-	second := r.Run(first.Plan)
+// Repeat runs a plan again, and turns the first run into a violation of engine.Determinism if the two differ. It
+// leaves the first run as it is if ctx is done before the second has ended.
+func (r *Runner) Repeat(ctx context.Context, first *Run) {
+	second, err := r.RunContext(ctx, first.Plan)
+	if err != nil {
+		return
+	}
 	first.CPU, first.Twice = first.CPU+second.CPU, true
 	if first.Hash == second.Hash && first.Property == second.Property {
 		return

@@ -16,7 +16,8 @@ func TestOrigin(t *testing.T) {
 	}
 	write := func(dir string, from Origin) (notWritten []string) {
 		out := OutcomeOf(sim.Run(run()), "")
-		WriteSmall(out, run(), dir, from)
+		WriteArtifacts(out, run(), dir)
+		out.WriteOrigin(from)
 		return out.NotWritten
 	}
 	// A folder with something in it can be neither removed nor replaced by a file, not even by root.
