@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	progtest "github.com/seaworthy-raft/seaworthy/internal/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
 func (p *program) programCommands() *cobra.Command {
@@ -42,7 +42,7 @@ shrink `+outDir+`/TestCluster-seed-42`)
 		sub.PreRun = func(_ *cobra.Command, args []string) { s.test.Package = append(args, ".")[0] }
 	}
 	c.hunt.PostRun = func(*cobra.Command, []string) {
-		if !p.json && p.code != campaign.ExitInterrupted {
+		if !p.json && s.hunted.Load() { // Ctrl-C may have ended the build.
 			s.describeFaults(p.stderr)
 		}
 	}
@@ -58,11 +58,16 @@ type programSimulation struct {
 	test  progtest.Test
 	tags  string
 	tally progtest.Tally
+	// hunted is set once the tally has a run.
+	hunted atomic.Bool
 }
 
 func (s *programSimulation) name() string { return "program" }
 
-func (s *programSimulation) note(run *runner.Run) { s.tally.Add(run) }
+func (s *programSimulation) note(run *runner.Run) {
+	s.tally.Add(run)
+	s.hunted.Store(true)
+}
 
 // describeFaults says what the faults of a hunt have hit, and which were off.
 func (s *programSimulation) describeFaults(w io.Writer) {

@@ -79,7 +79,7 @@ func (r *Run) Save(dir string) (string, error) {
 			{Name: timelineName, About: "the violation, the faults and the machines' logs", Write: writeTimeline},
 			campaign.ReportFile(func(w io.Writer) error { return r.WriteReport(w, out.Repeat()) }),
 		},
-		Sections: []campaign.Section{{Title: "Steps", Text: strings.Join(r.StepLines(), "\n")}},
+		Sections: []campaign.Section{{Title: "Planned steps", Text: strings.Join(r.StepLines(), "\n")}},
 		Code:     code,
 	})
 	if len(out.NotWritten) > 0 {
