@@ -8,37 +8,21 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli/gocmd"
 	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
 )
 
-// buildMissing builds, in dir, the programs that the flags do not name as binaries. Their wall clocks jump.
-func (p *program) buildMissing(ctx context.Context, dir string) error {
+// buildKVD builds kvd in dir, unless --kvd names a binary. Its wall clock jumps.
+func (p *program) buildKVD(ctx context.Context, dir string) error {
 	o := &p.options
-	_, notBinary := exec.LookPath(o.Other)
-	otherIsCommit := o.Other != "" && notBinary != nil
-	if o.Program != "" && !otherIsCommit {
+	if o.Program != "" {
 		return nil
 	}
 	replace, err := jumpingClock(ctx, dir)
 	if err != nil {
 		fmt.Fprintf(p.stderr, "nemesis: running without wall-clock jumps: %v\n", err)
-	}
-	if otherIsCommit {
-		source, name := filepath.Join(dir, "other-source"), filepath.Join(dir, "kvd-other")
-		if err := checkOut(ctx, o.Other, source); err != nil {
-			return fmt.Errorf("--other %s is neither a program nor a commit of the repository in this directory: %w", o.Other, err)
-		}
-		if err := errors.Join(build(ctx, source, name, replace), os.RemoveAll(source)); err != nil {
-			return fmt.Errorf("cannot build kvd of %s; pass a binary with --other: %w", o.Other, err)
-		}
-		o.Other = name
-	}
-	if o.Program != "" {
-		return nil
 	}
 	if p.bug != "" {
 		bug, err := findBug(p.bug)
@@ -52,33 +36,20 @@ func (p *program) buildMissing(ctx context.Context, dir string) error {
 		maps.Copy(replace, patched)
 	}
 	o.Program = filepath.Join(dir, "kvd")
-	if err := build(ctx, ".", o.Program, replace); err != nil {
+	if err := build(ctx, o.Program, replace); err != nil {
 		return fmt.Errorf("cannot build kvd; pass a binary with --kvd: %w", err)
 	}
 	return nil
 }
 
-// build builds kvd from the module in source as the file name, with some source files replaced.
-func build(ctx context.Context, source, name string, replace map[string]string) error {
+// build builds kvd as the file name, with some source files replaced.
+func build(ctx context.Context, name string, replace map[string]string) error {
 	overlay := name + "-overlay.json"
 	if err := bugbank.WriteOverlay(overlay, replace); err != nil {
 		return failure{err}
 	}
-	args := []string{"build", "-o", name, "-overlay", overlay, "github.com/seaworthy-raft/seaworthy/cmd/kvd"}
-	if source != "." { // It may lie within a repository whose commit is not its own.
-		args = slices.Insert(args, 1, "-buildvcs=false")
-	}
-	_, err := gocmd.Run(ctx, source, nil, args...)
+	_, err := gocmd.Run(ctx, ".", nil, "build", "-o", name, "-overlay", overlay, "github.com/seaworthy-raft/seaworthy/cmd/kvd")
 	return err
-}
-
-// checkOut copies the files of a commit to a new directory.
-func checkOut(ctx context.Context, commit, dir string) error {
-	files, err := gocmd.CommitFiles(ctx, ".", commit)
-	if err != nil {
-		return err
-	}
-	return os.CopyFS(dir, files)
 }
 
 // findBug looks up a bug in the bank, and then among the bugs that only real processes can show.

@@ -74,7 +74,7 @@ func (p *program) root() *cobra.Command {
 		Short: "Inject faults into a real cluster, and check linearizability",
 		Long: `nemesis is a Jepsen-style test. It starts kvd processes on real sockets and disks, and
 runs clients that write and read. Meanwhile it kills, pauses, partitions, restarts and
-replaces replicas, and makes their disks fail. Some replies are dropped throughout,
+demotes replicas, and makes their disks fail. Some replies are dropped throughout,
 and if nemesis builds kvd itself, the wall clocks jump. At the end it checks that the
 history is linearizable.
 
@@ -94,8 +94,6 @@ Disk faults need root, and some need strace.
   nemesis --for 1h --seed 7
   nemesis --faults kill,pause --for 10m
   nemesis --engine bbolt                with the store in a file
-  nemesis --other 3456f39               with rolling upgrades from that release
-  nemesis --other ./kvd-before          or from any older build
   nemesis --bug B074                    with a known bug, which it should find
   nemesis --list                        list the faults`,
 		Args:          cobra.NoArgs,
@@ -112,10 +110,8 @@ Disk faults need root, and some need strace.
 	f.StringSliceVar(&o.Faults, "faults", nil,
 		"names of the faults, separated by commas (default: all that this machine supports)")
 	f.StringVar(&o.Program, "kvd", "", "kvd binary to run (default: built from the current source tree)")
-	f.StringVar(&o.Other, "other", "",
-		"an older kvd, as a binary or a git commit; it founds the cluster, which is then upgraded under faults")
 	f.StringVar(&o.Engine, "engine", "", "storage engine of kvd: btree (the default) or bbolt")
-	f.BoolVar(&o.SeparateSnapshots, "separate-snapshots", false, "run kvd with --snapshot-dir; --other must be v0.3.0 or later")
+	f.BoolVar(&o.SeparateSnapshots, "separate-snapshots", false, "run kvd with --snapshot-dir")
 	f.StringVar(&p.bug, "bug", "", "id of a bug from the bug bank to build into kvd")
 	f.StringVar(&p.out, "out", "nemesis-out", "directory for the files of a failed run")
 	f.BoolVar(&p.quiet, "quiet", false, "do not print each fault")
@@ -139,7 +135,7 @@ func (p *program) runCluster(ctx context.Context) error {
 	if o.Replicas < 1 || o.Rate < 1 || o.For <= 0 {
 		return errors.New("--replicas, --rate and --for must be more than zero")
 	}
-	if err := errors.Join(cli.RefuseDash("--out", p.out), cli.RefuseDash("--kvd", o.Program), cli.RefuseDash("--other", o.Other)); err != nil {
+	if err := errors.Join(cli.RefuseDash("--out", p.out), cli.RefuseDash("--kvd", o.Program)); err != nil {
 		return err
 	}
 	dir, err := filepath.Abs(filepath.Join(p.out, fmt.Sprintf("seed-%d", o.Seed)))
@@ -152,7 +148,7 @@ func (p *program) runCluster(ctx context.Context) error {
 		return failure{err}
 	}
 	repeat := p.repeatCommand()
-	if err := p.buildMissing(ctx, dir); err != nil {
+	if err := p.buildKVD(ctx, dir); err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
 	story, err := os.Create(filepath.Join(dir, "story.txt"))
@@ -186,14 +182,13 @@ func (p *program) runCluster(ctx context.Context) error {
 }
 
 // repeatCommand returns the command that repeats the run. It must be called before kvd is built, while
-// options.Program and options.Other are still the values of their flags.
+// options.Program is still the value of its flag.
 func (p *program) repeatCommand() string {
 	o := &p.options
 	command := fmt.Sprintf("%s --seed %d --for %v --replicas %d --rate %d",
 		cmdline.Program("nemesis"), o.Seed, o.For, o.Replicas, o.Rate)
 	for _, flag := range []struct{ name, value string }{
-		{"faults", strings.Join(o.Faults, ",")}, {"kvd", o.Program}, {"bug", p.bug}, {"other", o.Other},
-		{"engine", o.Engine},
+		{"faults", strings.Join(o.Faults, ",")}, {"kvd", o.Program}, {"bug", p.bug}, {"engine", o.Engine},
 	} {
 		if flag.value != "" {
 			command += " --" + flag.name + " " + cmdline.Quote(flag.value)

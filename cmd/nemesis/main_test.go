@@ -20,7 +20,6 @@ func TestUsage(t *testing.T) {
 		{"--rate 0", "must be more than zero", exitUsage},
 		{"--kvd none --faults storm", `no fault "storm"`, exitUsage},
 		{"--kvd none --engine lsm", `no engine "lsm"`, exitUsage},
-		{"--kvd none --other no-such-commit", "neither a program nor a commit", exitUsage},
 		{"--kvd -", "--kvd cannot be standard input", exitUsage},
 		{"now", `unknown command "now"`, exitUsage},
 	} {

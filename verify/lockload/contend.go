@@ -59,12 +59,8 @@ func (c *Contest) Run(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
-// Check checks both ledgers. Native tokens must exceed floor, and the highest one is returned.
-func (c *Contest) Check(floor uint64) (highest uint64, err error) {
-	highest, err = c.Native.Check(floor)
-	_, redis := c.Redis.Check(0) // its counter is a key, which a restore sets back
-	return highest, errors.Join(err, redis)
-}
+// Check checks both ledgers.
+func (c *Contest) Check() error { return errors.Join(c.Native.Check(), c.Redis.Check()) }
 
 // Attempt tries once to take and release the native lock, in a new process that then exits. If wait is set it calls Lock,
 // and otherwise TryLock. Whatever Run has left behind, repeated attempts must succeed if timeout is long enough for an

@@ -52,21 +52,20 @@ func (l *Ledger) Len() int {
 	return len(l.holds)
 }
 
-// Check returns an error if two holds overlap, or if a token is not greater than floor and all earlier tokens. It
-// returns the highest token.
-func (l *Ledger) Check(floor uint64) (highest uint64, err error) {
+// Check returns an error if two holds overlap, or if a token is not greater than all earlier tokens.
+func (l *Ledger) Check() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	slices.SortStableFunc(l.holds, func(a, b Hold) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Until, b.Until)) })
-	highest = floor
+	var highest uint64
 	for i, h := range l.holds {
 		switch {
 		case i > 0 && h.From < l.holds[i-1].Until:
-			return highest, fmt.Errorf("two clients have held one lock: %v, and %v", l.holds[i-1], h)
+			return fmt.Errorf("two clients have held one lock: %v, and %v", l.holds[i-1], h)
 		case h.Token != 0 && h.Token <= highest:
-			return highest, fmt.Errorf("the fencing token has not grown beyond %d: %v", highest, h)
+			return fmt.Errorf("the fencing token has not grown beyond %d: %v", highest, h)
 		}
 		highest = max(highest, h.Token)
 	}
-	return highest, nil
+	return nil
 }

@@ -9,7 +9,6 @@ func TestLedger(t *testing.T) {
 	first := Hold{Token: 5, From: 10, Until: 20}
 	for name, c := range map[string]struct {
 		second Hold
-		floor  uint64
 		want   string
 	}{
 		"adjacent":          {second: Hold{Token: 6, From: 20, Until: 30}},
@@ -19,12 +18,11 @@ func TestLedger(t *testing.T) {
 		"nested":            {second: Hold{Token: 6, From: 12, Until: 12}, want: "two clients"},
 		"same token":        {second: Hold{Token: 5, From: 21, Until: 30}, want: "fencing token"},
 		"earlier, higher":   {second: Hold{Token: 6, From: 1, Until: 2}, want: "fencing token"},
-		"below the floor":   {second: Hold{Token: 9, From: 21, Until: 30}, floor: 5, want: "fencing token"},
 	} {
 		var l Ledger
 		l.Add(first)
 		l.Add(c.second)
-		if _, err := l.Check(c.floor); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+		if err := l.Check(); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-
-	"github.com/seaworthy-raft/seaworthy/core"
 )
 
 // divergenceAlarm matches the log line of a replica that has found the members' states to differ.
@@ -15,7 +13,8 @@ var divergenceAlarm = regexp.MustCompile(`level=ERROR.*(diverged|states differ).
 // checkAlarms returns an error if any replica has ever raised the divergence alarm. It reads the logs, because metrics
 // do not outlive a process.
 func (c *Cluster) checkAlarms() error {
-	for id := core.ReplicaID(1); id <= c.last; id++ {
+	for i := range c.replicas {
+		id := c.ID(i)
 		log, err := os.ReadFile(filepath.Join(outputDir(c.dir, id), "log"))
 		if err != nil && !os.IsNotExist(err) {
 			return err

@@ -19,11 +19,8 @@ import (
 type Workload struct {
 	History linearizability.History
 	// Rate is the total number of operations per second. Zero means as many as possible.
-	Rate   int
-	start  time.Time
-	suffix string // of its keys
-
-	credentials *credentials // nil without TLS
+	Rate  int
+	start time.Time
 
 	mu      sync.Mutex
 	answers []answered
@@ -58,8 +55,8 @@ func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-ch
 		// Each reader sticks to one replica, and waits however long that takes. A paused replica thus finds reads
 		// waiting when it resumes, which exposes stale leases.
 		at := i % len(addresses)
-		reads, err1 := w.credentials.client(client.Config{Addresses: addresses[at : at+1], Dial: lossyDial})
-		writes, err2 := w.credentials.client(client.Config{Addresses: addresses, Dial: lossyDial})
+		reads, err1 := client.New(client.Config{Addresses: addresses[at : at+1], Dial: lossyDial})
+		writes, err2 := client.New(client.Config{Addresses: addresses, Dial: lossyDial})
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
@@ -69,7 +66,7 @@ func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-ch
 	if w.err != nil {
 		return w.err
 	}
-	c, err := w.credentials.client(client.Config{Addresses: addresses})
+	c, err := client.New(client.Config{Addresses: addresses})
 	for i := 0; i < counters+registers && err == nil; i++ {
 		err = w.one(ctx, c, 0, &kv.Command{Op: kv.OpGet, Key: key(i)}, false)
 	}
@@ -130,7 +127,6 @@ func draw(r *rand.Rand, client, k int) *kv.Command {
 
 // one executes and records one command of client i. If lease is set, a read is a lease read.
 func (w *Workload) one(ctx context.Context, at *client.Client, i int, c *kv.Command, lease bool) error {
-	c.Key = append(c.Key, w.suffix...)
 	a := answered{write: !c.ReadOnly(), key: string(c.Key)}
 	w.mu.Lock()
 	a.begin, a.called = time.Since(w.start), len(w.answers)

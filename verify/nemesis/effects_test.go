@@ -59,7 +59,7 @@ func TestFaultIsRepeatedUntilItHasAnEffect(t *testing.T) {
 	tally, err := runOnly(t.Context(), t, "transfer", func(r *run, i int) (activeFault, error) {
 		injected++
 		if injected <= misses {
-			return postponed, nil
+			return activeFault{what: "nothing", majority: true}, nil
 		}
 		return transfer(r, i)
 	})
@@ -74,7 +74,7 @@ func TestInterruptedRunNeedsNoEffect(t *testing.T) {
 	defer interrupt()
 	tally, err := runOnly(ctx, t, "transfer", func(*run, int) (activeFault, error) {
 		interrupt()
-		return postponed, nil
+		return activeFault{what: "nothing", majority: true}, nil
 	})
 	if err != nil || tally.Effective != 0 || tally.Times > 2 { // a round has up to two faults
 		t.Errorf("%+v: %v", tally, err)

@@ -21,8 +21,6 @@ type fault struct {
 	longest time.Duration
 	// exclusive faults are injected only into a healthy cluster, as an operator would do.
 	exclusive bool
-	// secure faults make the whole run use TLS and a token.
-	secure bool
 	// begin injects the fault. It may ignore the suggested victim.
 	begin func(*run, int) (activeFault, error)
 	// impossible returns why the fault is unavailable here, or "". If it is nil, the fault is always available.
@@ -90,18 +88,6 @@ var faults = []fault{
 		}},
 	{name: "demote", exclusive: true, description: "a voter is demoted to a learner for a while", longest: time.Second,
 		begin: demote, impossible: needsTwo},
-	{name: "replace", exclusive: true, description: "a replica is removed permanently, and a new one takes its place",
-		begin: replace, impossible: needsTwo},
-	{name: "move", exclusive: true, description: "one replica, or all at once, restart at new peer addresses",
-		longest: time.Second, begin: move},
-	{name: "wipe", exclusive: true,
-		description: "a replica restarts without its data, must refuse to run, and is replaced", begin: wipe,
-		impossible: needsThree},
-	{name: "restore", exclusive: true, description: "a new cluster from a backup takes over the addresses",
-		begin: restore},
-	{name: "recover", exclusive: true,
-		description: "all replicas but one restart without their data, and the cluster is recovered from that one",
-		begin:       recoverQuorum, impossible: needsThree},
 	{name: "rivals", exclusive: true, description: "a partitioned leader and its successor both demote a voter", begin: rivals,
 		impossible: func(r *run) string {
 			if r.n < 4 {
@@ -200,7 +186,7 @@ func (r *run) ask(what, method, path, at string) (activeFault, error) {
 	c := r.operator
 	if at != "" {
 		var err error
-		if c, err = r.cluster.credentials.client(client.Config{Addresses: []string{at}}); err != nil {
+		if c, err = client.New(client.Config{Addresses: []string{at}}); err != nil {
 			return activeFault{}, err
 		}
 	}

@@ -53,23 +53,24 @@ func (r *run) promote(id core.ReplicaID) error {
 	}
 }
 
-// replace removes a replica permanently, and adds a new one in its place.
-func replace(r *run, i int) (activeFault, error) {
-	i = r.spareLastOld(i)
-	b := activeFault{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true, effective: r.replaced(i)}
-	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
-	defer cancel()
-	err := r.cluster.Replace(ctx, i)
-	if refused := new(client.Error); errors.As(err, &refused) {
-		b.what, err = b.what+", which is refused: "+refused.Error(), nil
+// untilVoter waits until a member has been promoted to a voter.
+func untilVoter(ctx context.Context, cl *client.Client, id core.ReplicaID) error {
+	for {
+		body, err := cl.Call(ctx, http.MethodGet, "/v1/members", nil)
+		var all kvapi.Members
+		if err == nil {
+			err = json.Unmarshal(body, &all)
+		}
+		if err != nil {
+			return err
+		}
+		for _, m := range all.Members {
+			if m.ID == id && m.Kind == "voter" {
+				return nil
+			}
+		}
+		time.Sleep(10 * time.Millisecond)
 	}
-	return b, err
-}
-
-// replaced returns a function that reports whether another replica has taken place i since.
-func (r *run) replaced(i int) func() bool {
-	old := r.cluster.ID(i)
-	return func() bool { return r.cluster.ID(i) != old }
 }
 
 // rivalsDelay delays all messages to one voter during the election. It can still vote, but is cut off before it
@@ -144,11 +145,7 @@ func (r *run) callReplica(ctx context.Context, i int, method, path string, into 
 		return err
 	}
 	q.Header.Set("Forward", "no")
-	if k := r.cluster.credentials; k != nil {
-		q.URL.Scheme = "https"
-		q.SetBasicAuth("", k.tokens()[0])
-	}
-	a, err := r.cluster.transport.RoundTrip(q) // does not follow redirects
+	a, err := http.DefaultTransport.RoundTrip(q) // does not follow redirects
 	if err != nil {
 		return err
 	}

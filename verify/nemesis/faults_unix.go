@@ -3,6 +3,8 @@
 package nemesis
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"sync/atomic"
 	"syscall"
@@ -27,16 +29,6 @@ var systemFaults = append([]fault{
 			restarted := func() bool { return r.cluster.pid(i) != before }
 			return activeFault{what: "all, one after the other", majority: true, effective: restarted}, r.restart()
 		}},
-	{name: "rotate", exclusive: true, secure: true, begin: rotate,
-		description: "the CA, all certificates and the token are replaced; with this fault, the whole run uses TLS"},
-	{name: "upgrade", exclusive: true,
-		description: "replicas move, one at a time, between an older build of kvd and this one",
-		begin:       upgrade, impossible: func(r *run) string {
-			if r.Other == "" {
-				return "there is no other build"
-			}
-			return ""
-		}},
 }, linuxFaults...)
 
 // silenceMin is how long a request must stay unanswered to show a pause. A replica that runs needs about a millisecond.
@@ -56,7 +48,15 @@ func (r *run) probeSilence(i int) func() bool {
 // restart performs a rolling restart.
 func (r *run) restart() error { return each(r.draw.Perm(r.n), r.restartOne) }
 
-func (c *Cluster) shutDown(i int) error { return c.Stop(i) }
+// restartOne shuts a replica down, starts it, and waits until it has caught up.
+func (r *run) restartOne(i int) error {
+	if err := errors.Join(r.cluster.Stop(i), r.cluster.Start(i)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
+	defer cancel()
+	return r.cluster.Ready(ctx, i)
+}
 
 // Stop stops the replica at place i gracefully, with SIGTERM, and waits for it to exit.
 func (c *Cluster) Stop(i int) error {

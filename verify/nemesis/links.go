@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -25,19 +24,13 @@ type Link struct {
 }
 
 // Links is a set of TCP proxies that injects network faults between replicas. Each replica's advertised peer address is
-// a proxy in this process. Replicas are identified by their place in the cluster, from 0.
+// a proxy in this process. Replicas are identified by their place in the cluster, which is their ID minus 1.
 type Links struct {
 	n      int
 	routes []*route // indexed as in route
 	closed chan struct{}
 	end    sync.Once
 	run    sync.WaitGroup
-
-	credentials atomic.Pointer[credentials] // nil without TLS
-
-	mu     sync.Mutex
-	places map[core.ReplicaID]int
-	open   map[net.Conn][2]int // the places at both ends of each connection
 }
 
 // route is one direction between two replicas.
@@ -50,7 +43,7 @@ type route struct {
 
 // NewLinks returns healthy links between n replicas.
 func NewLinks(n int) *Links {
-	l := &Links{n: n, closed: make(chan struct{}), places: map[core.ReplicaID]int{}, open: map[net.Conn][2]int{}}
+	l := &Links{n: n, closed: make(chan struct{})}
 	for range n * n {
 		l.routes = append(l.routes, &route{hit: new(atomic.Bool), changed: make(chan struct{})})
 	}
@@ -80,13 +73,6 @@ func (l *Links) Mend() {
 	}
 }
 
-// Place assigns a replica to a place.
-func (l *Links) Place(id core.ReplicaID, at int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.places[id] = at
-}
-
 // Listen starts a proxy for the replica at place to, which listens at address. It returns the proxy's address.
 func (l *Links) Listen(to int, address string) (string, error) {
 	in, err := net.Listen("tcp", "127.0.0.1:0")
@@ -110,22 +96,13 @@ func (l *Links) Listen(to int, address string) (string, error) {
 }
 
 // connect proxies one connection to address, until either side closes.
-func (l *Links) connect(accepted net.Conn, to int, address string) {
-	defer accepted.Close()
-	k := l.credentials.Load()
-	c := k.acceptAs(accepted, to)
+func (l *Links) connect(c net.Conn, to int, address string) {
+	defer c.Close()
 	_ = c.SetReadDeadline(time.Now().Add(time.Second))
 	id, hello, err := server.Caller(c)
 	_ = c.SetReadDeadline(time.Time{})
-	l.mu.Lock()
-	from, known := l.places[id]
-	l.open[accepted] = [2]int{from, to}
-	l.mu.Unlock()
-	defer func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(l.open, accepted)
-	}()
+	from := int(id) - 1
+	known := 0 <= from && from < l.n
 	if err != nil || !known || l.pass(l.route(from, to), nil, nil, time.Now()) != nil {
 		return
 	}
@@ -134,24 +111,12 @@ func (l *Links) connect(accepted net.Conn, to int, address string) {
 		return
 	}
 	defer other.Close()
-	other = k.dialAs(other, c)
 	ended := make(chan struct{}, 2)
 	l.run.Go(func() { l.carry(l.route(from, to), other, c, hello); ended <- struct{}{} })
 	l.run.Go(func() { l.carry(l.route(to, from), c, other, nil); ended <- struct{}{} })
 	select {
 	case <-ended:
 	case <-l.closed:
-	}
-}
-
-// disconnect closes the connections of the replica at place i.
-func (l *Links) disconnect(i int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for c, ends := range l.open {
-		if ends[0] == i || ends[1] == i {
-			_ = c.Close()
-		}
 	}
 }
 

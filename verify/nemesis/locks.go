@@ -2,7 +2,6 @@ package nemesis
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -21,15 +20,15 @@ type LockTally struct {
 // lockTTL is longer than a failover and shorter than the longest faults, so that locks both survive and expire.
 const lockTTL = 2 * time.Second
 
-// newContest prepares the clients that contend for locks in the era of work.
+// newContest prepares the clients that contend for locks. Their clock is that of work.
 func (r *run) newContest(ctx context.Context, work *Workload) *lockload.Contest {
-	credentials, addresses, redis := r.cluster.credentials, r.cluster.Addresses(), r.cluster.RedisAddresses()
+	addresses, redis := r.cluster.Addresses(), r.cluster.RedisAddresses()
 	return &lockload.Contest{
-		Name: fmt.Sprint(r.eras), TTL: lockTTL, Now: work.Now, Dial: lossyDial,
+		Name: "nemesis", TTL: lockTTL, Now: work.Now, Dial: lossyDial,
 		NewClient: func(dial lockload.DialFunc) (*client.Client, error) {
-			return credentials.client(client.Config{Addresses: addresses, Dial: dial})
+			return client.New(client.Config{Addresses: addresses, Dial: dial})
 		},
-		NewRedis: func() *respclient.Conn { return credentials.redis(ctx, redis) },
+		NewRedis: func() *respclient.Conn { return newRedisClient(ctx, redis) },
 		Pause: func(ctx context.Context) bool {
 			time.Sleep(rand.N(100 * time.Millisecond))
 			return ctx.Err() == nil
@@ -37,11 +36,10 @@ func (r *run) newContest(ctx context.Context, work *Workload) *lockload.Contest 
 	}
 }
 
-// checkLocks checks the locks of an era. Fencing tokens must also grow from one era to the next.
-func (r *run) checkLocks(c *lockload.Contest) (err error) {
+// checkLocks adds the holds of the locks to the report, and checks them.
+func (r *run) checkLocks(c *lockload.Contest) error {
 	r.report.Locks.Native += c.Native.Len()
 	r.report.Locks.Lost += int(c.Lost.Load())
 	r.report.Locks.Redis += c.Redis.Len()
-	r.token, err = c.Check(r.token)
-	return err
+	return c.Check()
 }

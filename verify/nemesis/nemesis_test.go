@@ -104,13 +104,13 @@ func TestKilledReplicasWithStoresInFiles(t *testing.T) {
 }
 
 // No fault is visible to clients, except as latency. The quick size injects only a leadership transfer, a
-// rotation of the secrets and the three kinds of data loss.
+// demotion and a partition.
 func TestEveryFault(t *testing.T) {
 	testsize.Slow(t)
 	t.Parallel()
 	o := Options{Most: len(faults) + len(systemFaults), Rate: 500}
 	if !testsize.Full() {
-		o.Faults = []string{"transfer", "rotate", "wipe", "restore", "recover"}
+		o.Faults = []string{"transfer", "demote", "cut-off"}
 		o.Most, o.Rate = len(o.Faults), 200
 	}
 	runFaults(t, o)

@@ -2,7 +2,6 @@ package nemesis
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -20,11 +19,8 @@ import (
 // may not have taken effect. Each key is therefore checked by a search over all orders, and is used for few enough
 // commands to keep that search feasible.
 type redisWork struct {
-	pause  time.Duration // between two commands of a client, on average
-	start  time.Time
-	suffix string // of its keys
-
-	credentials *credentials // nil without TLS
+	pause time.Duration // between two commands of a client, on average
+	start time.Time
 
 	mu   sync.Mutex
 	keys []redisKey // the last ones are in use
@@ -47,7 +43,7 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 	var all sync.WaitGroup
 	for i := range redisClients {
 		all.Go(func() {
-			c := w.credentials.redis(ctx, addresses)
+			c := newRedisClient(ctx, addresses)
 			defer c.Close()
 			for k := 0; ; k++ {
 				select {
@@ -86,7 +82,7 @@ func (w *redisWork) one(c *respclient.Conn, client int, value string) {
 		key.history.Return(id, now, linearizability.Done(true))
 	case outcome == caller.Refused:
 		key.history.Refuse(id, now)
-		c.Close() // its token may have been withdrawn
+		c.Close() // the next connection may reach another replica
 	default:
 		key.history.GiveUp(id, now)
 		c.Close()
@@ -100,7 +96,7 @@ func (w *redisWork) key() redisKey {
 	i := len(w.keys) - 1 - rand.IntN(redisKeys)
 	if i < 0 || w.keys[i].history.Len() >= redisLife {
 		i = len(w.keys)
-		w.keys = append(w.keys, redisKey{fmt.Sprintf("redis-%d%s", i, w.suffix), new(linearizability.History)})
+		w.keys = append(w.keys, redisKey{fmt.Sprintf("redis-%d", i), new(linearizability.History)})
 	}
 	return w.keys[i]
 }
@@ -125,25 +121,11 @@ func (w *redisWork) check() (redisKey, error) {
 // redisTimeout is how long a client waits for a reply before it disconnects.
 const redisTimeout = 5 * time.Second
 
-// redis returns a client that connects to a random replica, with the current token.
-func (k *credentials) redis(ctx context.Context, addresses []string) *respclient.Conn {
+// newRedisClient returns a client that connects to a random replica.
+func newRedisClient(ctx context.Context, addresses []string) *respclient.Conn {
 	return &respclient.Conn{Timeout: func() time.Duration { return redisTimeout }, Dial: func() (net.Conn, error) {
-		address := addresses[rand.IntN(len(addresses))]
-		if k == nil {
-			return lossyDial(ctx, "tcp", address)
-		}
-		return k.dialRedis(ctx, address, k.tokens()[0])
+		return lossyDial(ctx, "tcp", addresses[rand.IntN(len(addresses))])
 	}}
-}
-
-// dialRedis connects with TLS, and authenticates.
-func (k *credentials) dialRedis(ctx context.Context, address, token string) (net.Conn, error) {
-	conn, err := lossyDial(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	conn = tls.Client(conn, k.clientTLS())
-	return conn, respclient.Auth(conn, token, time.Now().Add(redisTimeout))
 }
 
 // One read in lostEvery loses the connection.

@@ -1,4 +1,4 @@
-// Package testca issues certificates for tests and for the nemesis.
+// Package testca issues certificates for tests and simulations.
 package testca
 
 import (

@@ -45,7 +45,7 @@ func (l *workload) startElection(ctx context.Context, h *history, c *goClient) {
 			candidates.Go(func() { e.campaign(ctx, name) })
 		}
 		candidates.Wait()
-		if _, err := e.terms.Check(0); err != nil {
+		if err := e.terms.Check(); err != nil {
 			l.world.Fail(plan.MutualExclusion, err.Error())
 		}
 	})

@@ -64,7 +64,7 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 			cancel()
 			rival.Wait()
 		}
-		_, violation := contest.Check(0)
+		violation := contest.Check()
 		l.world.Logf("locks: %d native holds, %d of them lost, and %d through Redis", contest.Native.Len(),
 			contest.Lost.Load(), contest.Redis.Len())
 		if err := errors.Join(err, violation, l.checkOrder(h, contest), l.checkTakeovers(h, contest)); err != nil {
