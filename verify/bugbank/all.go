@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
@@ -130,11 +131,11 @@ func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*
 	})
 	err = errors.Join(err, ctx.Err())
 	if failures := t.failsWithoutBug(); len(failures) > 0 {
-		var seeds []uint64
+		var seeds []string
 		for _, f := range failures {
-			seeds = append(seeds, f.Seed)
+			seeds = append(seeds, fmt.Sprint(f.Seed))
 		}
-		err = errors.Join(err, fmt.Errorf("seeds that fail without the bug too: %v", slices.Compact(seeds)))
+		err = errors.Join(err, fmt.Errorf("seeds that fail without the bug too: %s", strings.Join(slices.Compact(seeds), ", ")))
 	}
 	return t, err
 }
