@@ -38,6 +38,7 @@ type storeClient interface {
 	put(ctx context.Context, key string) error
 	get(ctx context.Context, key string) error
 	close()
+	featureClient
 }
 
 // All keys have the same value, of 256 bytes.

@@ -1,11 +1,12 @@
 // Command stores measures kvd, and prints Markdown tables. docs/results/performance.md has the methods, and
 // docs/results/stores.md the results.
 //
-//	cd bench/stores && go run . [-only etcd,redis,scale,join,delete] [-keys N] [-rounds N] [-time D] [-out FILE]
+//	cd bench/stores && go run . [-only PARTS] [-rows ROWS] [-keys N] [-rounds N] [-time D] [-out FILE]
 //
 // The parts are:
 //
 //	etcd     three kvd processes on bbolt beside three etcd processes, each through its own Go client
+//	features the CPU time of watches, locks, scans, transactions and expiry in the same two stores
 //	redis    three kvd processes beside one redis-server, through redis-benchmark
 //	scale    how memory, CPU time and latency grow with the number of keys
 //	join     adding a member to a large store, and the heap of restarts and offline commands on its log
@@ -38,9 +39,10 @@ import (
 
 // lab holds the settings of a run.
 type lab struct {
-	kvd     string // the program
-	release string // kvd of the last release; see buildRelease
-	dir     string
+	kvd      string // the program
+	release  string // kvd of the last release; see buildRelease
+	dir      string
+	features []feature // the rows of that part
 	size
 }
 
@@ -60,6 +62,7 @@ type part struct {
 
 var parts = []part{
 	{"etcd", (*lab).compareEtcd, size{keys: 100_000, rounds: 3, duration: 3 * time.Second}},
+	{"features", (*lab).compareFeatures, size{rounds: 2, duration: 5 * time.Second}},
 	{"redis", (*lab).compareRedis, size{keys: 100_000, rounds: 3, duration: 1500 * time.Millisecond}},
 	{"scale", (*lab).scale, size{keys: 1_000_000, rounds: 5}},
 	{"join", (*lab).join, size{keys: 2 << 30 / largeValueBytes}},
@@ -75,7 +78,8 @@ func main() {
 	}
 
 	var l lab
-	only := flag.String("only", "etcd,redis", "comma-separated `parts` to run: etcd, redis, scale, join, delete")
+	only := flag.String("only", "etcd,redis", "comma-separated `parts` to run: etcd, features, redis, scale, join, delete")
+	rows := flag.String("rows", "put,event,fan-out,wait,serve,scan,transaction,expiry", "comma-separated `rows` of the part features")
 	flag.StringVar(&l.kvd, "kvd", "", "kvd `program`, with waldump beside it (default: built from this checkout)")
 	flag.StringVar(&l.dir, "dir", "", "`directory` for the servers' data, on the disk to measure (default: the temporary one)")
 	flag.IntVar(&l.keys, "keys", 0, "`number` of keys (default: each part's own)")
@@ -94,6 +98,14 @@ func main() {
 			usage(fmt.Sprintf("-only: there is no part named %q; -help lists the parts", name))
 		}
 		chosen = append(chosen, parts[i])
+	}
+
+	for name := range strings.SplitSeq(*rows, ",") {
+		i := slices.IndexFunc(features, func(f feature) bool { return f.name == name })
+		if i < 0 {
+			usage(fmt.Sprintf("-rows: there is no row named %q; -help lists the rows", name))
+		}
+		l.features = append(l.features, features[i])
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

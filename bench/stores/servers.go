@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/loopback"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/procs"
@@ -104,24 +105,29 @@ func resourcesOf(pids ...int) (resources, error) {
 		if err != nil {
 			return r, fmt.Errorf("a server has exited, or this is not Linux: %w", err)
 		}
-		stat, err := p.Stat()
-		if err != nil {
-			return r, err
-		}
 		status, err := p.NewStatus()
 		if err != nil {
 			return r, err
 		}
 		if status.VmRSS == 0 { // a zombie
-			return r, fmt.Errorf("%s has exited", stat.Comm)
+			return r, fmt.Errorf("%s has exited", status.Name)
 		}
 
-		r.cpu += time.Duration(stat.CPUTime() * float64(time.Second))
+		// The times in /proc are multiples of 10 ms, which is too coarse for an idle store.
+		var cpu unix.Timespec
+		if err := unix.ClockGettime(cpuClockOf(pid), &cpu); err != nil {
+			return r, err
+		}
+
+		r.cpu += time.Duration(cpu.Nano())
 		r.resident = max(r.resident, status.VmRSS)
 		r.peak = max(r.peak, status.VmHWM)
 	}
 	return r, nil
 }
+
+// cpuClockOf returns the clock of a process's CPU time, as clock_getcpuclockid(3) does on Linux.
+func cpuClockOf(pid int) int32 { return int32(^pid<<3 | 2) }
 
 // diskMiB returns the space that a directory takes, or zero.
 func diskMiB(dir string) (mib int) {
