@@ -1,6 +1,9 @@
 package linearizability
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // joiner is a string that grows; "?" reads it. It has no hash, and counts what
 // it is asked.
@@ -72,4 +75,46 @@ func TestBudgetBoundsLongHistories(t *testing.T) {
 	if r, err := NewChecker(joiner{&steps, &comparisons}).Whole(h, 5*1000); err != nil || r.Verdict != Unknown || steps > 1000 {
 		t.Errorf("%v, %v after %d steps; want unknown after 1000", r.Verdict, err, steps)
 	}
+}
+
+// In a long history of appends, hardly any answer can be ruled out within the budget.
+func TestLongContradictionKeepsToItsBudget(t *testing.T) {
+	const ops, stepsMax = 2 * opsPerStep, 400_000
+	h := &History{}
+	for range ops {
+		h.Return(h.Call(0, 1, []byte("a")), 1, nil)
+	}
+	wrong := h.Call(0, 1, []byte("?"))
+	h.Return(wrong, 1, []byte("impossible"))
+
+	var steps, comparisons uint64
+	var starts int
+	r, err := NewChecker(countedStarts{joiner{&steps, &comparisons}, &starts}).Check(h, stepsMax)
+	if err != nil || r.Verdict != Illegal || r.Contradiction.Last != wrong {
+		t.Fatalf("%v at operation %d, %v", r.Verdict, r.Contradiction.Last, err)
+	}
+	// Each search copies the history, and so must be worth a step for each operation.
+	if affordable := int(stepsMax / stepPrice(h) / ops); starts > affordable || steps-r.Steps > stepsMax/stepPrice(h) {
+		t.Errorf("%d searches with %d steps; the budget pays for %d passes", starts, steps, affordable)
+	}
+	if lines := strings.Count(r.Violation.Text, "\n"); len(r.Contradiction.Ops) <= shownMax || lines != 1+shownMax {
+		t.Errorf("the report has %d lines for %d operations", lines, len(r.Contradiction.Ops))
+	}
+
+	// A call that lasts long is early in the list.
+	r.Contradiction.Last = r.Contradiction.Ops[0]
+	if shown := r.Contradiction.Shown(); shown[0] != r.Contradiction.Last || len(shown) != shownMax {
+		t.Errorf("%v are shown, and the wrong answer is %d", shown, r.Contradiction.Last)
+	}
+}
+
+// countedStarts counts the searches of a model.
+type countedStarts struct {
+	joiner
+	starts *int
+}
+
+func (m countedStarts) Init() any {
+	*m.starts++
+	return m.joiner.Init()
 }

@@ -268,7 +268,12 @@ func (l *historyLine) text(j *recorded.Judgement, steps uint64) string {
 	}
 
 	text := fmt.Sprintf("%s: not linearizable; %s\n%s:\n", file, size, l.claim(j))
-	for _, a := range l.Answers {
+	shown := j.Contradiction.Shown()
+	if earlier := len(l.Answers) - len(shown); earlier > 0 {
+		text += fmt.Sprintf("  (%d earlier answers, which --json lists)\n", earlier)
+	}
+	for _, id := range shown {
+		a := l.answer(j.Part, id)
 		text += fmt.Sprintf("  %s: %s\n", a.place(), a.Text)
 	}
 	if l.Source != nil {

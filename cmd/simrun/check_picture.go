@@ -48,6 +48,7 @@ type contradictionPage struct {
 	Rows               []contradictionRow
 	Columns            int
 	HasSource, Minimal bool
+	Earlier            int // answers that are not shown
 }
 
 // contradictionRow is an operation whose bar spans the grid lines From to To.
@@ -60,7 +61,7 @@ type contradictionRow struct {
 // linearizability, and a true scale would hide short operations.
 func drawContradiction(w io.Writer, line *historyLine, j *recorded.Judgement) error {
 	c := &j.Contradiction
-	ids := slices.Clone(c.Ops)
+	ids := slices.Clone(c.Shown())
 	if line.Source != nil {
 		ids = append(ids, c.Source)
 		slices.Sort(ids)
@@ -82,6 +83,7 @@ func drawContradiction(w io.Writer, line *historyLine, j *recorded.Judgement) er
 		Columns:   len(events),
 		HasSource: line.Source != nil,
 		Minimal:   c.Sure,
+		Earlier:   len(c.Ops) - len(c.Shown()),
 	}
 	for _, id := range ids {
 		op := j.Part.History.Op(id)
@@ -137,6 +139,7 @@ code { overflow-wrap: anywhere; }
 <p>Each operation takes effect at one instant within its bar. The bars show the order of calls and returns, and are not
 to scale. The red answer completes the contradiction.
 {{- if .HasSource}} The dashed operation is the latest write of the value that the red one found.{{end}}
-{{- if not .Minimal}} The search ran out of steps, so this list may not be minimal.{{end}}</p>
+{{- if not .Minimal}} The search ran out of steps, so this list may not be minimal.{{end}}
+{{- if .Earlier}} {{.Earlier}} earlier answers are not shown.{{end}}</p>
 </html>
 `
