@@ -151,6 +151,34 @@ func TestRedisLargest(t *testing.T) {
 	}
 }
 
+// A queue takes as many keys as a transaction may have, and its memory is bounded all the same.
+func TestRedisLongestQueue(t *testing.T) {
+	t.Parallel()
+	addresses, _, servers := startRedis(t, 1, store.Options{})
+	awaitUpgrade(servers)
+	c := testkit.DialRedis(t, addresses[0])
+	for _, command := range []string{"INCR n%d", "SET k%d value NX PX 600000"} {
+		c.Do("MULTI")
+		for i := range kv.WideTxnPartsMax {
+			if got := c.Do(fmt.Sprintf(command, i)); got != "+QUEUED" {
+				t.Fatalf("%s, number %d: %s", command, i, got)
+			}
+		}
+		if got := c.Do("EXEC"); !strings.HasPrefix(got, fmt.Sprint("*", kv.WideTxnPartsMax)) {
+			t.Errorf("%s: %.100q", command, got)
+		}
+	}
+
+	c.Do("MULTI")
+	echo, queued := bulk("ECHO", strings.Repeat("x", queueBytesMax/16)), 0
+	for queued < 20 && c.Do(echo) == "+QUEUED" {
+		queued++
+	}
+	if queued != 15 {
+		t.Errorf("the queue has taken %d sixteenths of its bound", queued)
+	}
+}
+
 // The longest commands are answered. One more byte or argument closes the connection with an error. A declared length
 // alone takes no memory.
 func TestRedisLongestCommand(t *testing.T) {

@@ -319,7 +319,7 @@ func (c *clientConn) executeWatched(ctx context.Context, p kv.Command, watched w
 	return r, err
 }
 
-// clone copies arguments out of the read buffer, and returns their size.
+// clone copies arguments out of the read buffer, and returns the memory that they take.
 func clone(args [][]byte) (all [][]byte, size int) {
 	for _, a := range args {
 		all = append(all, bytes.Clone(a))

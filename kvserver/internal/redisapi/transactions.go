@@ -35,7 +35,8 @@ var transactionCommands = []command{
 // multiQueue holds the commands queued after MULTI.
 type multiQueue struct {
 	calls   []invocation
-	bytes   int
+	bytes   int  // of memory
+	written int  // see writtenBy
 	aborted bool // a command was refused
 }
 
@@ -79,13 +80,29 @@ func (c *clientConn) multi(_ [][]byte) {
 	}
 }
 
+// queueBytesMax bounds the memory of a queue, as clone counts it. It has room for kv.WideTxnPartsMax commands like
+// SET key value NX PX 1000, whose keys and values have 1 MiB.
+const queueBytesMax = 8 << 20
+
+// writtenBy returns the bytes of a command's first key and value, if it writes. That lets the queue refuse early most of
+// what EXEC would refuse, without counting options.
+func writtenBy(call *invocation) (size int) {
+	if call.flags&flagWrite != 0 && call.flags&flagScript == 0 {
+		for _, arg := range call.args[1:min(len(call.args), 3)] {
+			size += len(arg)
+		}
+	}
+	return size
+}
+
 // enqueue queues a command for EXEC.
 func (c *clientConn) enqueue(call *invocation) {
 	q := c.queue
 	if call.refused == "" {
 		var size int
 		call.args, size = clone(call.args)
-		if q.bytes+size > kv.CommandBytesMax || !c.server.budget.Take(size) {
+		q.written += writtenBy(call)
+		if q.bytes+size > queueBytesMax || q.written > kv.CommandBytesMax || !c.server.budget.Take(size) {
 			call.refused = "ERR the transaction is too large"
 		} else {
 			q.bytes += size
