@@ -3,8 +3,10 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -112,4 +114,49 @@ func TestShortCallsCostNobodyTheirPlace(t *testing.T) {
 			t.Errorf("%v were served before TryLock, with %d commands", served, cost)
 		}
 	})
+}
+
+func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		var requests atomic.Int32
+		q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{TTL: time.Hour})
+		c.addresses = []string{c.gateway(c.leader(), func(w http.ResponseWriter, q *http.Request, next http.Handler) {
+			requests.Add(1)
+			next.ServeHTTP(w, q)
+		})}
+		const near, far = 9, 31
+		q.add(near+far, client.LockOptions{}, nil)
+		time.Sleep(time.Second)
+
+		requests.Store(0)
+		time.Sleep(30 * time.Second)
+		// A poll is due after 1.5 s less up to a quarter, and far from the front after 30 s.
+		if got := requests.Load(); got < near*20+far || got > near*27+far {
+			t.Errorf("the waiters have sent %d requests", got)
+		}
+		_ = first.Unlock(t.Context())
+		q.waiting.Wait()
+	})
+}
+
+// The last waiter was far from the front when it arrived, and nobody else is left to notice the stall.
+func TestStallAfterCrashesIsBounded(t *testing.T) {
+	const waiters = 20
+	for crashed, bound := range map[int]time.Duration{1: 6 * time.Second, 7: 6 * time.Second, waiters - 1: 45 * time.Second} {
+		inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+			q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{})
+			q.add(waiters, client.LockOptions{}, nil)
+			time.Sleep(time.Second)
+			for _, crash := range q.crash[waiters-1-crashed : waiters-1] {
+				crash()
+			}
+
+			began := time.Now()
+			_ = first.Unlock(t.Context())
+			q.waiting.Wait()
+			if took := time.Since(began); took > bound || len(q.served) != waiters-crashed {
+				t.Errorf("after %d crashes, %v were served in %v", crashed, q.served, took)
+			}
+		})
+	}
 }

@@ -1,0 +1,97 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// queueWatch is the watch of a waiter. It covers the waiter's ticket and the nearMax before it, or the lock if there are
+// none before it.
+type queueWatch struct {
+	awaited []byte // the ticket before the waiter's own, or the lock
+	far     bool   // more than nearMax tickets were before it
+	ctx     context.Context
+	cancel  context.CancelFunc
+
+	moved atomic.Bool // one of the tickets has gone, or the watch has failed
+	freed atomic.Bool // the lock has become free since the waiter's last step
+}
+
+// isFar reports whether the waiter can leave it to others to notice a stall.
+func (w *waiter) isFar() bool {
+	return w.watch != nil && w.watch.far && !w.watch.moved.Load() && w.full == nil
+}
+
+// follow replaces the watch by one that begins after an index. before has the tickets before the waiter's own, the nearest
+// first.
+func (w *waiter) follow(ctx context.Context, before *Reply, index uint64) {
+	w.unwatch()
+	q := &queueWatch{awaited: w.lock.key, far: before.More}
+	q.ctx, q.cancel = context.WithCancel(context.WithoutCancel(ctx)) // a deadline would make the watch switch replicas
+	w.watch = q
+	if len(before.Items) == 0 {
+		go w.watchLock(q, index)
+		return
+	}
+	q.awaited = before.Items[0].Key
+	go w.watchTickets(q, before.Items[len(before.Items)-1].Key, index)
+}
+
+func (w *waiter) unwatch() {
+	if w.watch != nil {
+		w.watch.cancel()
+	}
+}
+
+// watchTickets watches the tickets from first to the waiter's own, and goes on to the lock when the awaited one is deleted.
+func (w *waiter) watchTickets(q *queueWatch, first []byte, index uint64) {
+	defer q.cancel() // after an error, the next step watches again
+	opts := WatchOptions{Start: string(first), End: string(kv.NextKey(w.ticket)), From: index + 1}
+	var deleted uint64
+	for c, err := range w.lock.client.watch(q.ctx, opts, true) {
+		if bytes.Equal(c.Key, q.awaited) && c.Gone == kv.GoneDeleted {
+			deleted = c.Index
+			break
+		}
+
+		own := bytes.Equal(c.Key, w.ticket)
+		called := own && bytes.HasPrefix(c.Value, []byte{kvapi.TicketCalled})
+		switch {
+		case called, c.Gone != "" && (own || bytes.Equal(c.Key, q.awaited)):
+			w.wakeUp()
+		case q.far && (c.Gone != "" || err != nil) && q.ctx.Err() == nil && !q.moved.Swap(true):
+			time.AfterFunc(pollInterval, w.wakeUp) // the waiter may be near the front now, and then has to poll
+		}
+	}
+
+	// Usually the awaited ticket was exchanged for the lock, and there is nothing to read until that is released. A step
+	// must follow all the same, in case its waiter has only given up.
+	if deleted != 0 {
+		q.moved.Store(true)
+		time.AfterFunc(tryInterval, w.wakeUp)
+		w.watchLock(q, deleted)
+	}
+}
+
+// watchLock watches only the lock. The first waiter is rarely called while that is held, and then answers at its next poll.
+func (w *waiter) watchLock(q *queueWatch, index uint64) {
+	defer q.cancel()
+	for c := range w.lock.client.watch(q.ctx, WatchOptions{Key: string(w.lock.key), From: index + 1}, true) {
+		if c.Gone != "" {
+			q.freed.Store(true)
+			w.wakeUp()
+		}
+	}
+}
+
+func (w *waiter) wakeUp() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
