@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

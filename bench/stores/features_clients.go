@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
