@@ -3,7 +3,7 @@
 // through proxies that add distance, and fsync whatever their libraries fsync.
 //
 //	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 3] [-procs 8]
-//		[-out FILE] [-summary FILE] [-picture FILE] [-profile FILE] [-trace FILE]
+//		[-out FILE] [-summary FILE] [-picture FILE] [-profile FILE] [-trace FILE] [-link]
 //	cd bench/clusters && go run . -goodput FILE
 //
 // The command in the directory groups does the same for many groups on three hosts.
@@ -100,12 +100,18 @@ func compare() error {
 	summary := flag.String("summary", "", "also replace the tables of ratios and durations in this Markdown file")
 	picture := flag.String("picture", "", "also draw latency against throughput into this SVG file")
 	goodput := flag.String("goodput", "", "only measure goodput with a slow leader, and draw it into this SVG file")
+	link := flag.Bool("link", false, "delay packets, not connections, in the loads with 50 ms; needs root, and unshare --net")
 	flag.Parse()
 	r.length = time.Duration(*seconds * float64(time.Second))
 	if err := r.choose(*only, *loads); err != nil {
 		return err
 	}
 	runtime.GOMAXPROCS(proxyProcs)
+	if *link {
+		if err := r.useLink(); err != nil {
+			return fmt.Errorf("-link: %w", err)
+		}
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt) // the children end, and their files are removed
 	defer stop()
 	if *goodput != "" {
@@ -175,6 +181,17 @@ func (r *run) choose(names, loads string) error {
 		return errors.New("-procs, -seconds and -rounds must be positive")
 	}
 	return nil
+}
+
+// useLink moves the chosen setups from the proxies to a link.
+func (r *run) useLink() error {
+	for i := range r.setups {
+		if r.setups[i].Network != far {
+			return fmt.Errorf("choose only loads with %v, such as -loads 'snapshot of 256 MiB, 50 ms$'", far)
+		}
+		r.setups[i].Network.Link = true
+	}
+	return startLink(far.RoundTrip)
 }
 
 // all measures the contestants in rotation, so that background activity on the machine affects them alike.

@@ -14,7 +14,15 @@ import (
 type network struct {
 	RoundTrip time.Duration
 	Megabits  int // per second, to and from each replica; zero is unlimited
+	// Link replaces the proxies by the link of startLink.
+	Link bool
 }
+
+// The two ends of the link.
+const nearHost, farHost = "127.9.0.1", "127.9.0.2"
+
+// lastLinkPort is the latest port that an endpoint on the link has got. Nothing else listens in that network namespace.
+var lastLinkPort = 7000
 
 func (n network) String() string {
 	if n.Megabits == 0 {
@@ -34,6 +42,12 @@ type endpoint struct{ Public, Listen string }
 func (n network) endpoints(ctx context.Context, count int) ([]endpoint, error) {
 	all := make([]endpoint, count)
 	for i := range all {
+		if n.Link {
+			lastLinkPort++
+			all[i] = endpoint{Public: fmt.Sprint(farHost, ":", lastLinkPort), Listen: fmt.Sprint(nearHost, ":", lastLinkPort)}
+			continue
+		}
+
 		address, err := loopback.Free()
 		if err != nil {
 			return nil, err

@@ -46,7 +46,6 @@ func setups() []setup {
 		setup{Shape: smallCommands, Apart: true, Loads: []load{
 			{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 256, Async: true, Read: true}}})
 
-	far := network{RoundTrip: 50 * time.Millisecond}
 	for _, n := range []network{{RoundTrip: 10 * time.Millisecond, Megabits: 200}, far} {
 		hugeRate := 1500
 		if n.Megabits > 0 {
@@ -66,6 +65,9 @@ func setups() []setup {
 		setup{Network: far, Shape: hugeState, Loads: []load{{Operation: joinFromSnapshot}}},
 		setup{Network: far, Shape: hugeState, Loads: []load{joinUnderWrites}, Once: true})
 }
+
+// far is the longest distance that is measured.
+var far = network{RoundTrip: 50 * time.Millisecond}
 
 func (s *setup) distant() bool { return s.Network != network{} }
 

@@ -3,10 +3,13 @@
 package main
 
 import (
+	"errors"
 	"runtime"
 	"time"
 )
 
 func nap(d time.Duration) { time.Sleep(d) }
+
+func startLink(time.Duration) error { return errors.New("this needs Linux") }
 
 func processor() string { return runtime.GOARCH }
