@@ -5,9 +5,10 @@ package session
 
 import (
 	"bytes"
+	"cmp"
+	"container/heap"
 	"fmt"
-
-	"github.com/google/btree"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
@@ -27,7 +28,6 @@ type Session struct {
 	User        uint64 // identifies the only user who may use the session; 0: none. Digest leaves it out.
 
 	digest uint64 // the result of Digest
-	listed uint64 // its time in Table.byActive: Active, or earlier
 	owner  *owner
 }
 
@@ -50,53 +50,38 @@ func (s *Session) Intact() bool { return s.Digest() == s.digest }
 // clone begins to share its sessions.
 type owner struct{ _ byte }
 
-const treeDegree = 16
-
-// Table has every session in two orders. byActive serves to find the least recently
-// active session. Keeping it exact would cost each command two changes to a tree, so its times
-// may be out of date: they are never later than the true ones, and are corrected when they come
-// to the front. This does not affect which session is found.
+// Table has every session in two orders. byActive serves to find the least recently active session. Keeping it exact would
+// cost each command a change to the heap, so its times may be out of date: they are never later than the true ones, and are
+// corrected when they come to the front. This does not affect which session is found.
+//
+// A removed session stays in both orders until half of byID is unused, so that a removal need not move the others.
 type Table struct {
-	byID     *btree.BTreeG[*Session]
-	byActive *btree.BTreeG[listing]
+	byID     []slot
+	byActive listings
+	count    int    // of the sessions that exist
 	bytes    uint64 // of all replies
 	sum      uint64 // of the sessions' digests
 	owner    *owner
-	probe    *Session
 }
 
-// listing is a session's place in the order of eviction: by log time of the last activity, then
-// by id.
-type listing struct {
-	active uint64
-	id     uint64
-}
-
-func sessionLess(a, b *Session) bool { return a.ID < b.ID }
-
-func listingLess(a, b listing) bool {
-	return a.active < b.active || (a.active == b.active && a.id < b.id)
+// A slot is a session's place in the order of IDs.
+type slot struct {
+	id      uint64
+	session *Session // nil once it is removed
 }
 
 // NewTable returns an empty table.
-func NewTable() Table {
-	return Table{
-		byID:     btree.NewG(treeDegree, sessionLess),
-		byActive: btree.NewG(treeDegree, listingLess),
-		owner:    new(owner),
-		probe:    new(Session),
-	}
-}
+func NewTable() Table { return Table{owner: new(owner)} }
 
-// Clone returns a copy in constant time. The two tables may then be used by different goroutines.
+// Clone returns a copy that shares the sessions until they change. The two tables may then be used by different goroutines.
 func (t *Table) Clone() Table {
 	t.owner = new(owner)
-	return Table{byID: t.byID.Clone(), byActive: t.byActive.Clone(), bytes: t.bytes, sum: t.sum, owner: new(owner),
-		probe: new(Session)}
+	return Table{byID: slices.Clone(t.byID), byActive: slices.Clone(t.byActive), count: t.count, bytes: t.bytes, sum: t.sum,
+		owner: new(owner)}
 }
 
 // Len returns the number of sessions.
-func (t *Table) Len() int { return t.byID.Len() }
+func (t *Table) Len() int { return t.count }
 
 // Bytes returns the size of all cached replies.
 func (t *Table) Bytes() uint64 { return t.bytes }
@@ -105,34 +90,62 @@ func (t *Table) Bytes() uint64 { return t.bytes }
 func (t *Table) Sum() uint64 { return t.sum }
 
 // Ascend calls f for each session in the order of their IDs, until it returns false. f must not change the session.
-func (t *Table) Ascend(f func(*Session) bool) { t.byID.Ascend(f) }
+func (t *Table) Ascend(f func(*Session) bool) { t.AscendFrom(0, f) }
 
 // AscendFrom is like Ascend, but skips the sessions whose IDs are below id.
 func (t *Table) AscendFrom(id uint64, f func(*Session) bool) {
-	t.byID.AscendGreaterOrEqual(&Session{ID: id}, f)
+	first, _ := t.search(id)
+	for _, at := range t.byID[first:] {
+		if at.session != nil && !f(at.session) {
+			return
+		}
+	}
+}
+
+// search returns the position that an ID has in byID, or would have.
+func (t *Table) search(id uint64) (position int, found bool) {
+	return slices.BinarySearchFunc(t.byID, id, func(at slot, id uint64) int { return cmp.Compare(at.id, id) })
 }
 
 // find returns the session with that id, or nil.
 func (t *Table) find(id uint64) *Session {
-	t.probe.ID = id
-	s, _ := t.byID.Get(t.probe)
-	return s
+	i, found := t.search(id)
+	if !found {
+		return nil
+	}
+	return t.byID[i].session
+}
+
+// put sets the session of an ID.
+func (t *Table) put(id uint64, s *Session) {
+	i, found := t.search(id)
+	if !found {
+		t.byID = slices.Insert(t.byID, i, slot{id: id})
+	}
+	t.byID[i].session = s
 }
 
 // Add takes ownership of a session, such as one from a snapshot. Its ID must be new.
 func (t *Table) Add(s *Session) {
-	s.listed, s.digest, s.owner = s.Active, s.Digest(), t.owner
-	t.byID.ReplaceOrInsert(s)
-	t.byActive.ReplaceOrInsert(listing{s.Active, s.ID})
+	s.digest, s.owner = s.Digest(), t.owner
+	t.put(s.ID, s)
+	heap.Push(&t.byActive, listing{s.Active, s.ID})
+	t.count++
 	t.bytes += uint64(len(s.Reply))
 	t.sum += s.digest
 }
 
 func (t *Table) remove(s *Session) {
-	t.byID.Delete(s)
-	t.byActive.Delete(listing{s.listed, s.ID})
+	t.put(s.ID, nil)
+	t.count--
 	t.bytes -= uint64(len(s.Reply))
 	t.sum -= s.digest
+
+	if len(t.byID) > 2*t.count {
+		t.byID = slices.DeleteFunc(t.byID, func(at slot) bool { return at.session == nil })
+		t.byActive = slices.DeleteFunc(t.byActive, func(l listing) bool { return t.find(l.id) == nil })
+		heap.Init(&t.byActive)
+	}
 }
 
 // writable returns s if the table owns it, and otherwise a copy that replaces it.
@@ -143,34 +156,32 @@ func (t *Table) writable(s *Session) *Session {
 	w := *s
 	w.owner = t.owner
 	w.Reply = bytes.Clone(s.Reply)
-	t.byID.ReplaceOrInsert(&w)
+	t.put(w.ID, &w)
 	return &w
 }
 
-// oldest returns the least recently active session, or nil if there is none.
+// oldest returns the least recently active session, which is then at the front of byActive, or nil if there is none.
 func (t *Table) oldest() *Session {
-	for {
-		l, ok := t.byActive.Min()
-		if !ok {
-			return nil
-		}
-		s := t.find(l.id)
-		if s.Active == l.active {
+	for len(t.byActive) > 0 {
+		front := &t.byActive[0]
+		switch s := t.find(front.id); {
+		case s == nil:
+			heap.Pop(&t.byActive)
+		case s.Active == front.active:
 			return s
+		default:
+			front.active = s.Active
+			heap.Fix(&t.byActive, 0)
 		}
-		t.byActive.DeleteMin()
-		s = t.writable(s)
-		s.listed = s.Active
-		t.byActive.ReplaceOrInsert(listing{s.Active, s.ID})
 	}
+	return nil
 }
 
 // Expire removes the sessions that had no command for more than SessionTicks, and reports whether there were any. Call
 // it before each command, so that sessions expire at the same entry on every replica.
 func (t *Table) Expire(limits Limits, now uint64) (expired bool) {
 	for {
-		l, ok := t.byActive.Min()
-		if !ok || now-l.active <= limits.SessionTicks {
+		if t.count == 0 || now-t.byActive[0].active <= limits.SessionTicks {
 			return expired // nearly always: the true time is no earlier than the listed one
 		}
 		s := t.oldest()
@@ -184,7 +195,7 @@ func (t *Table) Expire(limits Limits, now uint64) (expired bool) {
 
 // Register opens a session, and reports whether another one was evicted to make room.
 func (t *Table) Register(limits Limits, id, now uint64) (evicted bool) {
-	for uint64(t.byID.Len()) >= limits.SessionsMax {
+	for uint64(t.count) >= limits.SessionsMax {
 		t.remove(t.oldest())
 		evicted = true
 	}
@@ -267,24 +278,23 @@ func (s *Session) keep(reply []byte) {
 // evictForBytes evicts the least recently active sessions until the replies fit, but never
 // keep, which has just been answered.
 func (t *Table) evictForBytes(limits Limits, keep *Session) (evicted bool) {
-	t.byActive.Delete(listing{keep.listed, keep.ID})
-	for t.bytes > limits.SessionBytesMax {
+	for t.bytes > limits.SessionBytesMax && t.count > 1 {
 		s := t.oldest()
-		if s == nil {
-			break
+		if s == keep { // all others are as recent, and have higher IDs
+			front := heap.Pop(&t.byActive)
+			s = t.oldest()
+			heap.Push(&t.byActive, front)
 		}
 		t.remove(s)
 		evicted = true
 	}
-	keep.listed = keep.Active
-	t.byActive.ReplaceOrInsert(listing{keep.Active, keep.ID})
 	return evicted
 }
 
 // CheckInvariants returns an error if the recorded size of the cached replies differs from their actual size.
 func (t *Table) CheckInvariants() error {
 	size := uint64(0)
-	t.byID.Ascend(func(s *Session) bool {
+	t.Ascend(func(s *Session) bool {
 		size += uint64(len(s.Reply))
 		return true
 	})
