@@ -47,7 +47,7 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 			"give the new one another name, so that replicas of the two never mix")
 	}
 	err = datadir.Restore(dir, cluster, first, &datadir.Source{Last: core.EntryID{Term: head.Term, Index: head.Index},
-		Digest: head.Digest, Time: head.Time, Tick: head.Tick, Data: in, Check: head.Verify})
+		Digest: head.Digest, Time: head.Time, Tick: head.Tick, Sessions: head.Sessions, Data: in, Check: head.Verify})
 	if err != nil {
 		return 0, err
 	}
@@ -57,6 +57,9 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 // Import is like [Restore] for a snapshot that another system made: snapshot yields the bytes that the state machine's
 // Restore method reads. last is the last entry that the snapshot covers, and logTime the log time, in ticks, from which
 // the new cluster continues. The caller must verify the bytes; an error from snapshot leaves dir empty.
+//
+// The new cluster may have either value of Config.Sessions. So a cluster adopts sessions by importing the end of its own backup;
+// see [BackupInfo].
 func Import(dir string, cluster core.ClusterID, first core.Member, last core.EntryID, logTime uint64, snapshot io.Reader) error {
 	if last.Index == 0 || last.Term == 0 || max(uint64(last.Index), uint64(last.Term), logTime) > importedMax {
 		return fmt.Errorf("server: cannot import a snapshot of entry %v at log time %d: index and term must be at "+
@@ -74,7 +77,9 @@ type BackupInfo struct {
 	Cluster core.ClusterID
 	// Last is the last entry that the backup includes.
 	Last core.EntryID
-	// Bytes is the size of the state machine's snapshot.
+	// Time is the log time of that entry, in ticks.
+	Time uint64
+	// Bytes is the size of the state machine's snapshot, with which the backup ends.
 	Bytes uint64
 }
 
@@ -93,5 +98,6 @@ func CheckBackup(backup io.Reader) (BackupInfo, error) {
 	if err := head.Verify(sum.Size(), sum.Sum64()); err != nil {
 		return BackupInfo{}, err
 	}
-	return BackupInfo{Cluster: head.Cluster, Last: core.EntryID{Term: head.Term, Index: head.Index}, Bytes: head.Size}, nil
+	return BackupInfo{Cluster: head.Cluster, Last: core.EntryID{Term: head.Term, Index: head.Index}, Time: head.Time,
+		Bytes: head.Size}, nil
 }

@@ -18,13 +18,14 @@ import (
 // backups writes snapshots as backups: for the callers of Server.Backup, and into the files that Config.RetainSnapshots
 // keeps. Any goroutine may call write. Only the loop calls offerSnapshot and noteRetention.
 type backups struct {
-	cluster core.ClusterID
-	tick    time.Duration
-	path    string // of the retained files
-	markers bool   // most snapshots have no data; see replica.Persistent
-	logger  *slog.Logger
-	dir     *datadir.Dir
-	storage datadir.Storage
+	cluster  core.ClusterID
+	tick     time.Duration
+	sessions bool
+	path     string // of the retained files
+	markers  bool   // most snapshots have no data; see replica.Persistent
+	logger   *slog.Logger
+	dir      *datadir.Dir
+	storage  datadir.Storage
 
 	lifetime    *lifetime
 	tuning      *tuner
@@ -101,7 +102,7 @@ func (b *backups) openSnapshot(at *core.Snapshot) (*snapshotReader, error) {
 // writeBackup writes the snapshot at as a backup, and closes from.
 func (b *backups) writeBackup(w io.Writer, at *core.Snapshot, from *snapshotReader) error {
 	defer from.Close()
-	return backupfile.Write(w, b.cluster, b.tick, at, from)
+	return backupfile.Write(w, b.cluster, b.tick, b.sessions, at, from)
 }
 
 // offerSnapshot has a new snapshot retained. It replaces an older one that is still waiting.

@@ -133,8 +133,8 @@ func (k *caller) start(kind requestKind, data []byte, level Level, done func(Res
 	return k.inbox.add(&c.request)
 }
 
-// startBatch is like start for several proposals. It queues all or none.
-func (k *caller) startBatch(commands [][]byte, done func(int, Result, error)) error {
+// startBatch is like start for several proposals. It queues all or none. encode returns a command's form in the log.
+func (k *caller) startBatch(commands [][]byte, encode func([]byte) []byte, done func(int, Result, error)) error {
 	if len(commands) == 0 {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (k *caller) startBatch(commands [][]byte, done func(int, Result, error)) er
 	requests := slices.Grow(space[:0], len(commands))
 	for i, command := range commands {
 		c := k.takeAsyncCall()
-		c.request.reuse(requestPropose, command, Linearizable)
+		c.request.reuse(requestPropose, encode(command), Linearizable)
 		c.position, c.batchDone = i, done
 		requests = append(requests, &c.request)
 	}

@@ -17,8 +17,8 @@
 // A write has one of three outcomes:
 //
 //   - No error: the command was committed, and applied on the leader.
-//   - [ErrUnknown]: the command may or may not be applied, now or later. Retry it only if it is idempotent, or if your
-//     state machine detects duplicates, as package kv does with sessions.
+//   - [ErrUnknown]: the command may or may not be applied, now or later. Retry it only if it is idempotent, or if you
+//     have submitted it with [Server.SubmitOnce], which applies a command at most once.
 //   - Any other error, such as [ErrNotLeader] or [ErrBusy]: the command had no effect and is safe to retry.
 //
 // # Operations

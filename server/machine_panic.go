@@ -15,7 +15,7 @@ func (m *machine) runGuarded(t *replica.Task, stop func() bool) {
 		}
 	}()
 	defer m.namePanic(t, &returned)
-	t.RunUntil(m.state, stop)
+	t.RunUntil(m.whole, stop)
 	returned = true
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/host/system"
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 // Env is everything that a server gets from its surroundings, besides its public configuration. The zero value is that of
@@ -54,6 +55,8 @@ type Env struct {
 	Answer func(question []byte) []byte
 	// DialClients, if not nil, connects the front ends to the client addresses of other replicas. A simulation sets it.
 	DialClients func(ctx context.Context, network, address string) (net.Conn, error)
+	// SessionLimits, if not nil, replaces the limits of Config.Sessions. A simulation sets it.
+	SessionLimits *session.Limits
 	// Audit is nil outside a simulation.
 	Audit *audit.Trail
 }

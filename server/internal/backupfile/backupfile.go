@@ -17,8 +17,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// Format 2 adds the tick.
-const format = 2
+// Format 2 adds the tick. Only a backup with sessions has format 3, so that earlier builds restore all others.
+const (
+	format         = 2
+	formatSessions = 3
+)
 
 // Head describes the snapshot that follows it.
 type Head struct {
@@ -29,6 +32,7 @@ type Head struct {
 	Digest   uint64         `json:"digest"`
 	Time     uint64         `json:"time"` // log time, in ticks
 	Tick     time.Duration  `json:"tick_ns,omitempty"`
+	Sessions bool           `json:"sessions,omitempty"` // server.Config.Sessions
 	Size     uint64         `json:"size"`
 	Checksum uint64         `json:"checksum"`
 	Check    uint64         `json:"check"` // checksum of the other fields
@@ -66,7 +70,7 @@ func ReadHead(in *bufio.Reader) (head Head, err error) {
 	switch {
 	case err != nil:
 		return head, err
-	case head.Backup > format:
+	case head.Backup > formatSessions:
 		return head, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
 	case !bytes.Equal(line, right):
 		return head, errors.New("server: the backup is damaged: header checksum mismatch")
@@ -76,9 +80,13 @@ func ReadHead(in *bufio.Reader) (head Head, err error) {
 
 // Write writes a backup of the snapshot at, whose bytes from yields. It fails if a write is short, or if those bytes are
 // not the snapshot's.
-func Write(w io.Writer, cluster core.ClusterID, tick time.Duration, at *core.Snapshot, from io.Reader) error {
-	head, err := Head{Backup: format, Cluster: cluster, Term: at.Term, Index: at.Index, Digest: at.Digest,
-		Time: at.Time, Tick: tick, Size: at.Size, Checksum: at.Checksum}.line()
+func Write(w io.Writer, cluster core.ClusterID, tick time.Duration, sessions bool, at *core.Snapshot, from io.Reader) error {
+	version := format
+	if sessions {
+		version = formatSessions
+	}
+	head, err := Head{Backup: version, Cluster: cluster, Term: at.Term, Index: at.Index, Digest: at.Digest,
+		Time: at.Time, Tick: tick, Sessions: sessions, Size: at.Size, Checksum: at.Checksum}.line()
 	if err != nil {
 		return err
 	}

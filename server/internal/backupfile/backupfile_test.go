@@ -37,7 +37,7 @@ func TestIncompleteBackupFails(t *testing.T) {
 		{&shortWriter{1}, "state", io.ErrShortWrite},
 		{&shortWriter{2}, "state", io.ErrShortWrite},
 	} {
-		if err := Write(c.to, 1, 0, at, strings.NewReader(c.read)); !errors.Is(err, c.want) {
+		if err := Write(c.to, 1, 0, false, at, strings.NewReader(c.read)); !errors.Is(err, c.want) {
 			t.Errorf("a backup of %q to a %T: got %v, want %v", c.read, c.to, err, c.want)
 		}
 	}

@@ -20,6 +20,8 @@ type Source struct {
 	Digest, Time uint64
 	// Tick is the unit of Time, or zero if that is not known.
 	Tick time.Duration
+	// Sessions says that the snapshot has sessions.
+	Sessions bool
 	// Data yields the state machine's snapshot. Check, if not nil, verifies what was read.
 	Data  io.Reader
 	Check func(size, checksum uint64) error
@@ -48,7 +50,7 @@ func Restore(path string, cluster core.ClusterID, first core.Member, from *Sourc
 	if err != nil {
 		return errors.Join(err, files.Close(), sys.RemoveAll(part)) // it holds at most a part of a backup
 	}
-	i := Identity{Cluster: cluster, ID: first.ID, LogID: LifeText(life), Tick: from.Tick,
+	i := Identity{Cluster: cluster, ID: first.ID, LogID: LifeText(life), Tick: from.Tick, Sessions: from.Sessions,
 		Fork: &ForkPlan{After: from.Last.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}
 	if err := errors.Join(i.save(path), files.Close()); err != nil {
 		return err

@@ -1,0 +1,332 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/session/once"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+func withSessions(c *Config) { c.Sessions = true }
+
+func newClusterOf(id core.ClusterID) func(*Config) {
+	return func(c *Config) {
+		c.Cluster = id
+		c.Founding = nil
+	}
+}
+
+func (l *lab) openSession(s *Server) uint64 {
+	l.t.Helper()
+	id, err := s.OpenSession(l.within(time.Minute))
+	l.must(err)
+	return id
+}
+
+// incrementOnce adds one to the key n, and returns the reply.
+func (l *lab) incrementOnce(s *Server, id, serial uint64) (string, error) {
+	result, err := s.SubmitOnce(l.within(time.Minute), id, serial, kv.AppendCommand(nil, &incrementN))
+	return string(result.Reply), err
+}
+
+func (l *lab) backup(s *Server) []byte {
+	l.t.Helper()
+	var b bytes.Buffer
+	_, err := s.Backup(l.within(time.Minute), &b)
+	l.must(err)
+	return b.Bytes()
+}
+
+func TestRetryAtAnyReplicaGetsTheFirstReply(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withSessions)
+		id := l.openSession(follower)
+		first, err := l.incrementOnce(follower, id, 1)
+		l.must(err)
+		l.submit(leader, incrementN)
+		_, err = leader.Snapshot(l.t.Context())
+		l.must(err)
+		l.stop(1, 2, 3)
+
+		leader, _ = l.startThree(withSessions)
+		for _, s := range l.servers {
+			if again, err := l.incrementOnce(s, id, 1); err != nil || again != first {
+				t.Errorf("a retry gets %q, %v; want %q", again, err, first)
+			}
+		}
+		_, err = leader.SubmitOnce(l.within(time.Minute), id, 1, []byte("another command"))
+		if !errors.Is(err, ErrSerialReused) || errors.Is(err, ErrUnknown) {
+			t.Errorf("a reused serial gets %v", err)
+		}
+		_, err = l.incrementOnce(leader, id, 2)
+		l.must(err)
+		if _, err := l.incrementOnce(leader, id, 1); !errors.Is(err, ErrSerialOld) || !errors.Is(err, ErrUnknown) {
+			t.Errorf("an old serial gets %v", err)
+		}
+		for _, zero := range [][2]uint64{{0, 3}, {id, 0}} {
+			if _, err := l.incrementOnce(leader, zero[0], zero[1]); err == nil || errors.Is(err, ErrUnknown) {
+				t.Errorf("session and serial %v get %v", zero, err)
+			}
+		}
+
+		time.Sleep(5 * time.Second)
+		if n, d := l.get(leader, "n"), leader.Divergence(); n != "3" || d.Alarm || d.Verified == 0 {
+			t.Errorf("n is %s after three increments, and the comparison has the result %+v", n, d)
+		}
+		l.must(leader.State(l.t.Context(), func(m replica.StateMachine) {
+			if m != leader.config.Machine {
+				t.Errorf("State hands out a %T", m)
+			}
+		}))
+	})
+}
+
+func TestSessionExpiresAfterAnHourOfLogTime(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), withSessions, tick(time.Second), func(c *Config) { c.CompareInterval = -1 })
+		time.Sleep(2 * time.Minute)
+		id := l.openSession(s)
+		for range 2 {
+			time.Sleep(59 * time.Minute)
+			_, err := l.incrementOnce(s, id, 1)
+			l.must(err)
+		}
+		time.Sleep(61 * time.Minute)
+		if _, err := l.incrementOnce(s, id, 1); !errors.Is(err, ErrSessionEnded) || !errors.Is(err, ErrUnknown) || l.get(s, "n") != "1" {
+			t.Errorf("a late retry gets %v, and n is %s", err, l.get(s, "n"))
+		}
+	})
+}
+
+// The first copy is in the leader's log when that stops, and the second one is refused.
+func TestRefusedRetryLeavesTheOutcomeUnknown(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree(withSessions)
+		id := l.openSession(leader)
+		for other, s := range l.servers {
+			if s != leader {
+				l.stop(other)
+			}
+		}
+		result := make(chan error)
+		go func() {
+			_, err := l.incrementOnce(leader, id, 1)
+			result <- err
+		}()
+		time.Sleep(10 * time.Millisecond)
+		l.stop(leader.config.ID)
+		if err := <-result; !errors.Is(err, ErrUnknown) || errors.Is(err, ErrClosed) || errors.Is(err, ErrNotLeader) {
+			t.Errorf("the call ends with %v", err)
+		}
+	})
+}
+
+func TestSubmitOnceOutlastsAFailover(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		release := make(chan struct{})
+		leader, follower := l.startThree(withSessions)
+		id := l.openSession(follower)
+		go leader.State(l.t.Context(), func(replica.StateMachine) { <-release }) // the leader commits, but never answers
+		time.Sleep(time.Millisecond)
+		result := make(chan error)
+		go func() {
+			_, err := l.incrementOnce(follower, id, 1)
+			result <- err
+		}()
+		time.Sleep(100 * time.Millisecond)
+		time.AfterFunc(time.Second, func() { close(release) })
+		l.stop(leader.config.ID)
+		if err := <-result; err != nil || l.get(follower, "n") != "1" {
+			t.Errorf("the call ends with %v, and n is %s", err, l.get(follower, "n"))
+		}
+	})
+}
+
+// recordingStore is a store that keeps the commands that it has got.
+type recordingStore struct {
+	*kv.Machine
+	commands [][]byte
+}
+
+func (m *recordingStore) Apply(index, time uint64, command, reply []byte) []byte {
+	m.commands = append(m.commands, bytes.Clone(command))
+	return m.Machine.Apply(index, time, command, reply)
+}
+
+func TestPlainCommandIsNeverTakenForACall(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		m := &recordingStore{Machine: kv.New(kv.DefaultLimits())}
+		s := l.start(1, foundedBy(1), withSessions, func(c *Config) { c.Machine = m })
+		command := once.Call(l.openSession(s), 1, []byte("x"))
+		_, err := s.Submit(l.t.Context(), command)
+		l.must(err)
+		_, err = s.Propose(l.t.Context(), command)
+		l.must(err)
+		l.must(s.ProposeAsync(command, func(Result, error) {}))
+		l.must(s.ProposeBatch([][]byte{command}, func(int, Result, error) {}))
+		time.Sleep(time.Second)
+		l.stop(1)
+
+		if n := bytes.Count(bytes.Join(m.commands, nil), command); n != 4 {
+			t.Errorf("%d of 4 commands have arrived unchanged: %q", n, m.commands)
+		}
+	})
+}
+
+func TestRestoreAndRescueEndAllSessions(t *testing.T) {
+	t.Parallel()
+	inLabToday(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), withSessions)
+		ids := []uint64{l.openSession(s)}
+		_, err := l.incrementOnce(s, ids[0], 1)
+		l.must(err)
+		backup := l.backup(s)
+		ids = append(ids, l.openSession(s))
+
+		for _, restores := range []bool{true, true, false} {
+			time.Sleep(time.Second)
+			if restores {
+				l.wipe(1)
+				_, err = Restore(l.dirOf(1), 2, founders(1)[0], bytes.NewReader(backup))
+			} else {
+				l.stop(1)
+				_, err = Rescue(l.dirOf(1), nil)
+			}
+			l.must(err)
+			s = l.start(1, newClusterOf(2), withSessions)
+			next := l.openSession(s)
+			for _, id := range ids {
+				if _, err := l.incrementOnce(s, id, 1); !errors.Is(err, ErrSessionEnded) || next <= id {
+					t.Errorf("session %d gets %v, and the next one is %d", id, err, next)
+				}
+			}
+			ids = append(ids, next)
+		}
+		if n := l.get(s, "n"); n != "1" {
+			t.Errorf("n is %s", n)
+		}
+	})
+}
+
+func TestOtherSettingOfSessionsIsRefused(t *testing.T) {
+	t.Parallel()
+	for sessions, advice := range map[bool]string{true: "set Config.Sessions", false: "server.Import"} {
+		right := func(c *Config) { c.Sessions = sessions }
+		wrong := func(c *Config) { c.Sessions = !sessions }
+		inLab(t, func(l *lab) {
+			s := l.start(1, foundedBy(1), right)
+			l.submit(s, incrementN)
+			_, err := s.SubmitChange(l.within(time.Minute), addLearner9)
+			l.must(err)
+			joiner := l.start(9, foundedBy(), wrong)
+			wantContains(t, refusalFrom(l.t, s, 9), "Config.Sessions")
+			if err := joiner.Barrier(l.within(time.Second)); err == nil {
+				t.Error("a replica with the other setting has joined")
+			}
+
+			// It has received nothing, so its operator can correct the mistake.
+			l.stop(9)
+			joiner = l.start(9, foundedBy(), right)
+			time.Sleep(10 * time.Second)
+			l.must(joiner.Barrier(l.within(time.Minute)))
+
+			_, err = Restore(l.dirOf(4), 2, core.Member{ID: 4}, bytes.NewReader(l.backup(s)))
+			l.must(err)
+			l.stop(1, 9)
+			wantContains(t, stopsWith(l.t, l.config(1, foundedBy(1), wrong)), advice)
+			wantContains(t, stopsWith(l.t, l.config(9, foundedBy(), wrong)), advice)
+			wantContains(t, stopsWith(l.t, l.config(4, newClusterOf(2), wrong)), advice)
+		})
+	}
+}
+
+func TestClusterAdoptsSessionsThroughImport(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1))
+		l.submit(s, incrementN)
+		if _, err := s.OpenSession(l.t.Context()); err == nil || errors.Is(err, ErrUnknown) {
+			t.Errorf("without Sessions, OpenSession returns %v", err)
+		}
+		backup := l.backup(s)
+		identity, err := os.ReadFile(filepath.Join(l.dirOf(1), "replica.json"))
+		if err != nil || bytes.Contains(identity, []byte("sessions")) || !bytes.HasPrefix(backup, []byte(`{"seaworthy_backup":2,`)) {
+			t.Errorf("without Sessions, the identity is %s (%v), and the backup begins with %.30q", identity, err, backup)
+		}
+
+		info, err := CheckBackup(bytes.NewReader(backup))
+		l.must(err)
+		state := backup[len(backup)-int(info.Bytes):]
+		l.must(Import(l.dirOf(4), 2, core.Member{ID: 4}, info.Last, info.Time, bytes.NewReader(state)))
+		id := l.openSession(l.start(4, newClusterOf(2), withSessions))
+		for range 2 {
+			_, err = l.incrementOnce(l.servers[4], id, 1)
+			l.must(err)
+			l.stop(4)
+			l.start(4, newClusterOf(2), withSessions)
+		}
+		if n := l.get(l.servers[4], "n"); n != "2" || info.Time == 0 {
+			t.Errorf("n is %s, and the backup has the log time %d", n, info.Time)
+		}
+	})
+}
+
+type storeOnDisk struct{ *kv.Machine }
+
+func (storeOnDisk) Applied() (index, term uint64, ok bool) { return 0, 0, true }
+
+type serviceLike struct{ *kv.Machine }
+
+func (serviceLike) StampDue(command []byte) []byte { return command }
+
+func TestSessionsRefuseSomeStateMachines(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		store := kv.New(kv.DefaultLimits())
+		for reason, m := range map[string]replica.StateMachine{"own disk": storeOnDisk{store}, "package service": serviceLike{store}} {
+			_, err := Start(l.config(1, withSessions, func(c *Config) { c.Machine = m }))
+			wantContains(t, fmt.Sprint(err), reason)
+		}
+	})
+}
+
+// The files are a backup of format 3, in which the key n is 1, and the replica.json of format 7 that results from it.
+func TestGoldenSessions(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		backup, err := os.ReadFile("testdata/backup-3")
+		l.must(err)
+		_, err = Restore(l.dirOf(4), 2, core.Member{ID: 4}, bytes.NewReader(backup))
+		l.must(err)
+		name := filepath.Join(l.dirOf(4), "replica.json")
+		got, err := os.ReadFile(name)
+		l.must(err)
+		got = regexp.MustCompile(`  "log_id": "[0-9a-f]{32}",\n`).ReplaceAll(got, nil)
+		want, err := os.ReadFile("testdata/identity-7")
+		if err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("replica.json is now (%v)\n%s", err, got)
+		}
+
+		l.must(os.WriteFile(name, want, 0o600))
+		s := l.start(4, newClusterOf(2), withSessions)
+		_, err = l.incrementOnce(s, l.openSession(s), 1)
+		l.must(err)
+		if n, next := l.get(s, "n"), l.backup(s); n != "2" || !bytes.HasPrefix(next, []byte(`{"seaworthy_backup":3,`)) {
+			t.Errorf("n is %s after an increment, and a backup begins with %.30q", n, next)
+		}
+	})
+}
