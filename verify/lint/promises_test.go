@@ -25,6 +25,9 @@ func TestPromises(t *testing.T) {
 		if isBelow(name, "sim", "internal/check") && !strings.HasSuffix(name, "_test.go") {
 			checks = append(checks, names(`Property\{(?:Name: )?"([^"]+)"`, readFile(t, name))...)
 		}
+		if strings.HasSuffix(name, "serversim/plan/result.go") {
+			checks = append(checks, names(`Property = "([^"]+)"`, readFile(t, name))...)
+		}
 	}
 	promised := map[string]bool{}
 	pkg := ""
