@@ -47,6 +47,8 @@ func AdaptedPowerLoss[M any](t *testing.T, spec Spec[M], adapter Adapter[M]) {
 		t.Fatal("simtest: PowerLoss needs Spec.Open, and a state machine that keeps its files in the directory that Open receives")
 	case spec.Caller != nil:
 		t.Fatal("simtest: PowerLoss has no clients, so the Spec needs Command or NextCommand instead of Caller")
+	case spec.Sessions:
+		t.Fatal("simtest: PowerLoss tests a state machine on its own disk, which cannot have Spec.Sessions")
 	case adapter.Concurrent && !adapter.OnDisk:
 		t.Fatal("simtest: PowerLoss cannot test an Adapter with Concurrent, unless it has OnDisk")
 	}

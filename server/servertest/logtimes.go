@@ -30,6 +30,8 @@ type timedModel interface {
 type commandLog struct {
 	commands []core.Entry
 	windows  map[linearizability.OpID]window
+	last     core.Index        // of the latest entry
+	serials  map[uint64]uint64 // the latest of each session; nil without Service.Sessions
 }
 
 // A window says how many commands had been applied at a request's call, and at its return.
@@ -41,8 +43,9 @@ type window struct {
 // add records the commands among entries that no replica has applied before.
 func (l *commandLog) add(entries []core.Entry) {
 	for _, e := range entries {
-		isNew := len(l.commands) == 0 || e.Index > l.commands[len(l.commands)-1].Index
-		if isNew && e.Kind == core.EntryCommand {
+		isNew := e.Index > l.last
+		l.last = max(l.last, e.Index)
+		if isNew && e.Kind == core.EntryCommand && l.unwrap(&e) {
 			e.Data = bytes.Clone(e.Data)
 			l.commands = append(l.commands, e)
 		}

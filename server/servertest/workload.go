@@ -30,7 +30,11 @@ type workload struct {
 
 func (s *Service) workload(w *serversim.World) serversim.Workload {
 	w.EndlessTimers = true
-	return &workload{Service: s, world: w, log: commandLog{windows: map[linearizability.OpID]window{}}}
+	l := &workload{Service: s, world: w, log: commandLog{windows: map[linearizability.OpID]window{}}}
+	if s.Sessions {
+		l.log.serials = map[uint64]uint64{}
+	}
+	return l
 }
 
 // Applying implements serversim.LogReader.
@@ -43,6 +47,7 @@ func (l *workload) Applying(c *serversim.Cluster, entries []core.Entry) {
 }
 
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
+	p.Config.Sessions = l.Sessions
 	machine := l.New()
 	if l.Close != nil {
 		p.OnExit = func() { l.Close(machine) }
@@ -74,14 +79,15 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	for client := range clients {
 		r := l.world.NewRandom()
 		l.world.Go(func() {
+			var own clientSession
 			for serversim.Sleep(ctx, l.world.Pause(r)) && !c.Ended() {
-				l.request(c, client, r)
+				l.request(c, client, &own, r)
 			}
 		})
 	}
 }
 
-func (l *workload) request(c *serversim.Cluster, client int, r *rand.Rand) {
+func (l *workload) request(c *serversim.Cluster, client int, own *clientSession, r *rand.Rand) {
 	input, read := l.Request(r)
 	l.mu.Lock()
 	skip := !read && l.Model != nil && l.counts.Unknown >= unknownMax
@@ -97,7 +103,7 @@ func (l *workload) request(c *serversim.Cluster, client int, r *rand.Rand) {
 	id := h.Call(client, uint64(l.world.Now()), input)
 	var reply []byte
 	var err error
-	l.world.Bounded("a request", requestTimeout, func(ctx context.Context) { reply, err = l.send(ctx, c, r, input, read) })
+	l.world.Bounded("a request", requestTimeout, func(ctx context.Context) { reply, err = l.send(ctx, c, own, r, input, read) })
 	now := uint64(l.world.Now())
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -117,7 +123,8 @@ func (l *workload) request(c *serversim.Cluster, client int, r *rand.Rand) {
 	}
 }
 
-func (l *workload) send(ctx context.Context, c *serversim.Cluster, r *rand.Rand, input []byte, read bool) ([]byte, error) {
+func (l *workload) send(ctx context.Context, c *serversim.Cluster, own *clientSession, r *rand.Rand, input []byte,
+	read bool) ([]byte, error) {
 	if l.Call != nil {
 		network, slots := Network{Dial: c.Dial}, c.Slots()
 		for _, i := range r.Perm(len(slots)) {
@@ -125,18 +132,25 @@ func (l *workload) send(ctx context.Context, c *serversim.Cluster, r *rand.Rand,
 		}
 		return l.Call(ctx, network, input, read)
 	}
+	if l.Sessions && !read {
+		return l.submitOnce(ctx, c, own, r, input)
+	}
+	return atAnyReplica(c, r, func(s *server.Server) (server.Result, error) {
+		if read {
+			return s.Read(ctx, input, server.Linearizable)
+		}
+		return s.Submit(ctx, input)
+	})
+}
+
+// atAnyReplica makes a call at a random replica that is running, and returns its reply.
+func atAnyReplica(c *serversim.Cluster, r *rand.Rand, call func(*server.Server) (server.Result, error)) ([]byte, error) {
 	running := c.Processes()
 	if len(running) == 0 {
 		return nil, server.ErrClosed
 	}
 	p := running[r.IntN(len(running))]
-	var result server.Result
-	var err error
-	if read {
-		result, err = p.Server.Read(ctx, input, server.Linearizable)
-	} else {
-		result, err = p.Server.Submit(ctx, input)
-	}
+	result, err := call(p.Server)
 	if err == nil && !p.Alive() { // the reply of a killed process would never have left it
 		err = server.ErrUnknown
 	}
