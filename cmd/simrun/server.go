@@ -55,7 +55,8 @@ lists them all.`
 		sub.Flags().BoolVar(&s.only.Short, "short", false, "give every seed a short run")
 		sub.Flags().BoolVar(&s.only.Long, "long", false, "give every seed a long run")
 		sub.Flags().BoolVar(&s.only.Wipes, "wipes", false, "give every seed a short run in which founders lose their disks")
-		sub.MarkFlagsMutuallyExclusive("groups", "short", "long", "wipes")
+		sub.Flags().BoolVar(&s.only.Sessions, "sessions", false, "give every seed a plan with server.Config.Sessions")
+		sub.MarkFlagsMutuallyExclusive("groups", "short", "long", "wipes", "sessions")
 	}
 	cmd.AddCommand(p.serverTest())
 	return cmd

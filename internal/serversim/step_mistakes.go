@@ -156,6 +156,8 @@ func (s *Step) wrongFlags() {
 			config.ID += 100
 		case s.Is("cluster"):
 			config.Cluster += 100
+		case s.Is("tick") && config.Sessions:
+			config.Sessions = false
 		case s.Is("tick"), config.SnapshotDir == "":
 			config.Tick = time.Millisecond
 		case s.Is("no-snapshot-dir"):

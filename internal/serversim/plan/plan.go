@@ -38,6 +38,8 @@ type Plan struct {
 	Large bool `json:"large"`
 	// Service replaces the key-value store with a program of package service.
 	Service bool `json:"service,omitempty"`
+	// Sessions replaces the store with a plain state machine under server.Config.Sessions.
+	Sessions bool `json:"sessions,omitempty"`
 	// Groups, if not zero, replaces the store with that many groups of package multiraft. Each has Replicas members,
 	// and there are one or two more hosts than that; see Hosts.
 	Groups int `json:"groups,omitempty"`
@@ -209,6 +211,8 @@ func (p *Plan) Check() error {
 	case min(p.Latency, p.SyncTime) < 0 || max(p.Latency, p.SyncTime) > 20*time.Millisecond:
 		return errors.New("latency and sync_time must be from 0 to 20 ms, in nanoseconds, so that elections can succeed; " +
 			"for more, use the steps delay and disk-stall")
+	case p.Sessions && (p.Service || p.Groups > 0 || p.Short != "" || p.Durable || p.Secure || p.QuotaBytes != 0 || p.OldVersion != 0):
+		return errors.New("sessions excludes service, groups, short, durable, secure, quota_bytes and old_version")
 	case p.Groups < 0 || p.Groups > 100,
 		p.Groups > 0 && (p.Service || p.QuotaBytes != 0 || p.OldVersion != 0 || p.Options != Options{}):
 		return errors.New("groups must be from 0 to 100, and excludes service, quota_bytes, old_version and options")

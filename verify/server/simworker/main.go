@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/verify/server/groups"
 	"github.com/seaworthy-raft/seaworthy/verify/server/kvload"
 	"github.com/seaworthy-raft/seaworthy/verify/server/serviceload"
+	"github.com/seaworthy-raft/seaworthy/verify/server/sessionload"
 	"github.com/seaworthy-raft/seaworthy/verify/server/short"
 )
 
@@ -45,6 +46,8 @@ func run(t *testing.T, p *plan.Plan) plan.Result {
 		return short.Run(t, p, os.Stdout)
 	case p.Groups > 0:
 		return groups.Run(t, p, os.Stdout)
+	case p.Sessions:
+		return serversim.Run(t, p, sessionload.New, os.Stdout)
 	case p.Service:
 		return serversim.Run(t, p, serviceload.New, os.Stdout)
 	}

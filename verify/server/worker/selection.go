@@ -5,13 +5,17 @@ import "github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 // seedsPerLongRun gives short runs about a third of a hunt's CPU time.
 const seedsPerLongRun = 10
 
+// seedsPerSessions is how rarely a plan with sessions takes the place of a short one. It is prime, like seedsPerWipe.
+const seedsPerSessions = 37
+
 // A Selection holds the flags that restrict a hunt to some plans, of which at most one may be set.
-type Selection struct{ Short, Wipes, Long, Groups bool }
+type Selection struct{ Short, Wipes, Long, Groups, Sessions bool }
 
 // Draw returns the plan that a hunt runs for a seed.
 func (s Selection) Draw(seed uint64) *plan.Plan {
 	// The long run's position moves, so that every twentieth seed, which a hunt runs twice, is a fair sample.
 	round, position := (seed-1)/seedsPerLongRun, (seed-1)%seedsPerLongRun
+	isLong := position == round/2%seedsPerLongRun
 	switch {
 	case s.Groups:
 		return plan.NewGroups(seed)
@@ -19,7 +23,9 @@ func (s Selection) Draw(seed uint64) *plan.Plan {
 		return DrawRarest(seed)
 	case s.Wipes:
 		return plan.NewWipes(seed)
-	case s.Short, position != round/2%seedsPerLongRun:
+	case s.Sessions, !s.Short && !isLong && seed%seedsPerSessions == 0:
+		return plan.NewSessions(seed)
+	case s.Short, !isLong:
 		return drawShort(seed)
 	}
 
@@ -49,6 +55,8 @@ func (s Selection) Flag() string {
 		return " --short"
 	case s.Wipes:
 		return " --wipes"
+	case s.Sessions:
+		return " --sessions"
 	}
 	return ""
 }

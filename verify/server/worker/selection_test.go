@@ -6,11 +6,14 @@ import (
 )
 
 func TestAHuntHasEveryLongPlanAmongItsShortOnes(t *testing.T) {
-	var long, repeated uint64
+	var long, repeated, sessions uint64
 	for seed := uint64(1); seed <= 400; seed++ {
 		want := Selection{Short: true}.Draw(seed)
 		p := Selection{}.Draw(seed)
-		if p.Short == "" {
+		if p.Sessions {
+			sessions++
+			want = Selection{Sessions: true}.Draw(seed)
+		} else if p.Short == "" {
 			long++
 			want = Selection{Long: true}.Draw(long)
 			want.Seed = seed
@@ -22,7 +25,7 @@ func TestAHuntHasEveryLongPlanAmongItsShortOnes(t *testing.T) {
 			t.Fatalf("seed %d has the plan %+v (%v), want %+v", seed, p, err, want)
 		}
 	}
-	if long != 40 || repeated != 2 {
-		t.Errorf("400 seeds have %d long runs, of which a hunt repeats %d", long, repeated)
+	if long != 40 || repeated != 2 || sessions < 8 {
+		t.Errorf("400 seeds have %d long runs, of which a hunt repeats %d, and %d with sessions", long, repeated, sessions)
 	}
 }
