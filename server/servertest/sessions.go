@@ -8,9 +8,9 @@ import (
 	"math/rand/v2"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/session/once"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

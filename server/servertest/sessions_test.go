@@ -3,7 +3,7 @@ package servertest
 import (
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // The counter would count a retry, and the lease would see its log time.

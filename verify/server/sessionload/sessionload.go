@@ -17,11 +17,11 @@ import (
 	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/session"
 	"github.com/seaworthy-raft/seaworthy/internal/session/once"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )

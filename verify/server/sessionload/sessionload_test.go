@@ -6,11 +6,11 @@ import (
 	"io"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/session"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
