@@ -72,7 +72,7 @@ package kv
 //  3. Execute it in machine.go. If transactions may contain it, also do so in transaction.go, and give it a JSON form in
 //     transactionjson.go.
 //  4. Write its specification, without calling the implementation, in linearizability/kv.go and in model_test.go. Teach
-//     kv_input.go and kv_text.go in linearizability about it.
+//     kv_input.go, kv_text.go and pruner_commands.go in linearizability about it.
 //  5. In kvserver/internal/store, say in usage.go whether it can grow the store, and handle it in the interactive
 //     transactions of txnbuffer.go. Then offer it in httpapi with kvserver/openapi.yaml, in redisapi, and in client.
 //  6. Generate it in sim/internal/kvload/caller.go, verify/server/kvload/tasks.go and kv/kvtest/store.go.

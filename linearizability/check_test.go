@@ -93,12 +93,11 @@ func TestLongHonestHistoriesAreOk(t *testing.T) {
 	}
 }
 
-// The largest histories that are checked without points stay within the budget. The simulator's have at most 12 operations of
-// unknown outcome, and these have up to twice as many.
+// The largest histories that are checked without points stay within the budget.
 func TestWholeStaysWithinBudget(t *testing.T) {
 	var most uint64
 	for seed := range testsize.Pick[uint64](30, 150) {
-		o := options{ops: 300, clients: 4, keys: 1 + int(seed%8), lossy: int(seed % 9), refused: 3, sessions: seed%2 == 0}
+		o := options{ops: 300, clients: 4, keys: 1 + int(seed%8), lossy: int(seed % 26), refused: 3, sessions: seed%2 == 0}
 		h := generate(o, seeded(seed))
 		r := whole(t, KV{}, h)
 		most = max(most, r.Steps)
@@ -244,6 +243,15 @@ func exhaustive(m Model, h *History) bool {
 	return try(m.Init())
 }
 
+// unpruned hides what KV can rule out before the search.
+type unpruned struct{ kv KV }
+
+func (m unpruned) Init() any { return m.kv.Init() }
+func (m unpruned) Step(state any, input, output []byte) (any, bool, error) {
+	return m.kv.Step(state, input, output)
+}
+func (m unpruned) Equal(a, b any) bool { return m.kv.Equal(a, b) }
+
 // Nothing that makes Whole faster changes its verdict.
 func TestWholeAgreesWithExhaustiveSearch(t *testing.T) {
 	verdicts := map[Verdict]int{}
@@ -269,6 +277,9 @@ func TestWholeAgreesWithExhaustiveSearch(t *testing.T) {
 		verdicts[want]++
 		if w.Verdict != want {
 			t.Fatalf("seed %d: %s, want %s\n%s", seed, w.Verdict, want, dump(h))
+		}
+		if u := whole(t, unpruned{}, h); u.Verdict != want {
+			t.Fatalf("seed %d: without the pruner %s, want %s\n%s", seed, u.Verdict, want, dump(h))
 		}
 	}
 	if verdicts[Ok] < seeds/6 || verdicts[Illegal] < seeds/6 {

@@ -14,7 +14,9 @@
 // [Checker.Excerpt] and [Checker.Picture] show the surroundings of a violation.
 //
 // Every verdict rests on the model or on porcupine. A faster search for registers only proposes verdicts, which they then
-// confirm. There is no wall-clock timeout: the cost of a check is bounded in steps, so the verdict is the same on every machine.
+// confirm. The exception is an Illegal from the search of a [KV] history, which also trusts the rules by which that search
+// skips orders; see pruner.go. There is no wall-clock timeout: the cost of a check is bounded in steps, so the verdict is the
+// same on every machine.
 //
 // # Source files
 //
@@ -32,6 +34,9 @@
 //	kv.go               the model of package kv
 //	kv_store.go         its states, which are versions of one shared store
 //	kv_input.go         the inputs that the store must refuse
+//	pruner.go           the orders of a KV history that Whole need not try, and why
+//	pruner_step.go      checking a step of the search against those rules
+//	pruner_commands.go  what the pruner knows about each kind of command
 //	porcupine.go        the adapter for porcupine's models, with their partitions
 //	sessions.go         the model of the store's session table
 //

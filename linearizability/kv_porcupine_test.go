@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// plainPorcupine checks a history without the rules of searchAllOrders. An unanswered operation
+// plainPorcupine checks a history without the pruner and without the rules of searchAllOrders. An unanswered operation
 // returns after all others, and may have had no effect.
 func plainPorcupine(initial any, h *History) bool {
 	var ops []porcupine.Operation
@@ -196,23 +196,4 @@ func TestCommandsOfLaterVersionsGetNoVerdict(t *testing.T) {
 			t.Errorf("the refusal of %s gives %v, %v", name, ok, err)
 		}
 	}
-}
-
-// sequentialOp is an operation that ends before the next is called. A nil reply means that its outcome is unknown.
-type sequentialOp struct {
-	time    uint64
-	command kv.Command
-	reply   *kv.Reply
-}
-
-func sequentialHistory(ops ...sequentialOp) *History {
-	h := &History{}
-	for client, op := range ops {
-		id := h.Call(client, 0, kv.AppendCommand(nil, &op.command))
-		h.ops[id].Point.Time = op.time
-		if op.reply != nil {
-			h.Return(id, 0, kv.AppendReply(nil, op.reply))
-		}
-	}
-	return h
 }
