@@ -292,7 +292,7 @@ func TestScriptIsReplayed(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "script.json")
 	for text, says := range map[string]string{
 		`{"seaworthy_script": 2}`:  "a newer version",
-		strings.Repeat("x", 2<<20): "is it the right file",
+		strings.Repeat("x", 2<<20): "not a script",
 		`[`:                        "not a script",
 		`{"seaworthy_script": 1, "steps": [{"op": "apply"}]}`:                    "needs a replica",
 		`{"seaworthy_script": 1, "log": [{"index": 0}], "steps": [{"op": "x"}]}`: "out of order",
