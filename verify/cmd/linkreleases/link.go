@@ -131,8 +131,8 @@ const buildSource = `// Package build has the programs of one build.
 package build
 
 import kvd "%[2]s/cmd/kvd"
-import "%[3]s/internal/verify/mixed/programs"
-import "%[1]s/internal/verify/mixed"
+import "%[3]s/verify/mixed/programs"
+import "%[1]s/verify/mixed"
 
 func init() { programs.UseSmallSegments() }
 
@@ -154,7 +154,7 @@ import (
 
 	newer "%[1]s/%[2]s/new/build"
 	older "%[1]s/%[2]s/old/build"
-	"%[1]s/internal/verify/mixed"
+	"%[1]s/verify/mixed"
 	"%[1]s/progsim"
 )
 
