@@ -186,9 +186,11 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	}
 	fmt.Fprintf(&b, "  trace hash %s\n", hashText(o.TraceHash))
 	if o.Recorded != nil && o.Recorded.TraceHash != "" && !o.Stopped {
-		if o.Repeated() {
+		switch {
+		case o.Repeated() && o.TraceHash == 0: // A worker that crashes reports no hash, so the runs cannot be compared.
+		case o.Repeated():
 			fmt.Fprintf(&b, "  %s\n", st.good("repeats the recorded run exactly"))
-		} else {
+		default:
 			fmt.Fprintf(&b, "  %s\n", st.warn("differs from the recorded run, whose trace hash is "+o.Recorded.TraceHash))
 			if here, then := ThisCode(), o.Recorded.Code; !here.exact(then) {
 				fmt.Fprintf(&b, "  recorded by commit %s%s; this is commit %s%s\n", then.Commit, overlayText(then), here.Commit, overlayText(here))
