@@ -109,6 +109,12 @@ func ErrorOf(err error) *Error {
 	switch {
 	case errors.As(err, &e):
 		return e
+	case errors.Is(err, server.ErrSessionEnded): // which also matches ErrUnknown, as does the next
+		e = SessionUnknown()
+	case errors.Is(err, server.ErrSerialOld):
+		e = SerialOld()
+	case errors.Is(err, server.ErrSerialReused):
+		e = ErrSerialReused
 	case errors.Is(err, server.ErrUnknown):
 		e = NewError("unknown",
 			"it is not known whether the request will take effect; with a session it can be repeated safely")
