@@ -15,99 +15,95 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/serverkit"
 )
 
-func peerAddress(id core.ReplicaID) string { return fmt.Sprintf("127.0.0.1:%d", 7000+id) }
+// address returns a member's address for its peers, and that for its clients.
+func address(id core.ReplicaID) string {
+	return fmt.Sprintf("127.0.0.1:%d 127.0.0.1:%d", 7000+id, 8000+id)
+}
 
 func main() {
 	number := flag.Uint64("id", 1, "this replica's ID: 1 to 3 found the cluster, and others join it")
 	flag.Parse()
 	id := core.ReplicaID(*number)
+	peers, clients := server.SplitAddress(address(id))
 
 	var founders []core.Member
 	if id <= 3 {
-		founders = []core.Member{
-			{ID: 1, Address: peerAddress(1)},
-			{ID: 2, Address: peerAddress(2)},
-			{ID: 3, Address: peerAddress(3)},
-		}
+		founders = []core.Member{{ID: 1, Address: address(1)}, {ID: 2, Address: address(2)}, {ID: 3, Address: address(3)}}
 	}
-	s, err := server.Start(server.Config{
+	s := must(server.Start(server.Config{
 		ID:       id,
 		Cluster:  0x5ea, // one random number, which all replicas share
 		Dir:      fmt.Sprintf("bank-data/%d", id),
 		Founding: founders,
 		Machine:  newBank(),
-		Listener: listen(peerAddress(id)),
-	})
-	if err != nil {
-		log.Fatal(err)
-	}
+		Sessions: true,
+		Listener: must(net.Listen("tcp", peers)),
+	}))
 
-	clients := listen(fmt.Sprintf("127.0.0.1:%d", 8000+id))
 	addRoutes(s)
-	go func() { log.Fatal(http.Serve(clients, nil)) }()
-	fmt.Printf("replica %d serves http://%s\n", id, clients.Addr())
+	listener := must(net.Listen("tcp", clients))
+	go func() { log.Fatal(http.Serve(listener, nil)) }()
+	fmt.Printf("replica %d serves http://%s\n", id, clients)
 
 	<-s.Done() // the replica has failed, for example on a disk error
 	log.Fatal(s.Err())
 }
 
 func addRoutes(s *server.Server) {
-	handle("POST /pay", func(ctx context.Context, r *http.Request) (string, error) {
-		command, err := io.ReadAll(r.Body)
-		if err != nil {
-			return "", err
+	http.Handle("/", serverkit.Admin(s, nil))
+	handle("POST /sessions", func(ctx context.Context, _ *http.Request, _ []byte) (server.Result, error) {
+		session, err := s.OpenSession(ctx)
+		return server.Result{Reply: fmt.Append(nil, session)}, err
+	})
+	handle("POST /pay", func(ctx context.Context, r *http.Request, command []byte) (server.Result, error) {
+		if r.URL.RawQuery == "" {
+			return s.Submit(ctx, command)
 		}
-		result, err := s.Submit(ctx, command)
-		return string(result.Reply), err
+		var session, serial uint64 // SubmitOnce refuses a number that stays zero
+		_, _ = fmt.Sscanf(r.URL.RawQuery, "session=%d&serial=%d", &session, &serial)
+		return s.SubmitOnce(ctx, session, serial, command)
 	})
-	handle("GET /balance/{name}", func(ctx context.Context, r *http.Request) (string, error) {
-		result, err := s.SubmitRead(ctx, []byte(r.PathValue("name")), server.Linearizable)
-		return string(result.Reply), err
+	handle("GET /balance/{name}", func(ctx context.Context, r *http.Request, _ []byte) (server.Result, error) {
+		return s.SubmitRead(ctx, []byte(r.PathValue("name")), server.Linearizable)
 	})
-	handle("GET /status", func(ctx context.Context, _ *http.Request) (string, error) {
-		status, err := s.Status(ctx)
-		return fmt.Sprintf("leader %d, voters %d", status.Leader, status.Configuration.Voters), err
-	})
-	handle("POST /members/{id}", func(ctx context.Context, r *http.Request) (string, error) {
-		number, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
-		if err != nil {
-			return "", err
-		}
-		id := core.ReplicaID(number)
-		add := core.Operation{Kind: confchange.AddVoter, ID: id, Address: peerAddress(id)}
-		_, err = s.SubmitChange(ctx, core.Change{Operations: []core.Operation{add}})
-		return "added", err
+	handle("GET /await/{name}", func(ctx context.Context, r *http.Request, _ []byte) (server.Result, error) {
+		hasMoney := func(m replica.StateMachine) bool { return m.(*bank).balances[r.PathValue("name")] > 0 }
+		return server.Result{Reply: []byte("has money")}, s.Await(ctx, hasMoney)
 	})
 }
 
-// handle answers a route with the result of f, and limits the request's time and size.
-func handle(route string, f func(context.Context, *http.Request) (string, error)) {
+// handle answers a route with the reply of f, and limits the request's time and size.
+func handle(route string, f func(ctx context.Context, r *http.Request, body []byte) (server.Result, error)) {
 	http.HandleFunc(route, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second)
-		defer cancel()
-		r.Body = http.MaxBytesReader(w, r.Body, 1024)
-
-		text, err := f(ctx, r)
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1024))
 		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
+			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		fmt.Fprintln(w, text)
+
+		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second)
+		defer cancel()
+		result, err := f(ctx, r, body)
+		if err != nil {
+			serverkit.WriteError(w, err)
+			return
+		}
+		fmt.Fprintf(w, "%s\n", result.Reply)
 	})
 }
 
-func listen(address string) net.Listener {
-	listener, err := net.Listen("tcp", address)
+// must exits after an error at startup.
+func must[T any](value T, err error) T {
 	if err != nil {
 		log.Fatal(err)
 	}
-	return listener
+	return value
 }

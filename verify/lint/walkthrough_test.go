@@ -14,7 +14,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
@@ -99,17 +98,15 @@ type reader struct {
 	jobs      map[string]*exec.Cmd // the replicas in the background, by ID
 
 	// The page tells its reader to copy these from earlier output.
-	script string // the path in SEAWORTHY_REPLAY
-	killed string // the ID of a replica
-	leader string // the ID of the first leader, which the page takes to be 1
+	script  string // the path in SEAWORTHY_REPLAY
+	killed  string // the ID of a replica
+	session string // the shell's variable of that name
 }
 
 var (
 	anyBlock      = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```")
 	replaySetting = regexp.MustCompile(`SEAWORTHY_REPLAY=(\S+)`)
 	shownScript   = regexp.MustCompile(`/tmp/simtest-\S+`)
-	namedLeader   = regexp.MustCompile(`^leader (\d)`)
-	replicaNumber = regexp.MustCompile(`(%|-id |:800)\d`)
 	killedReplica = regexp.MustCompile(`replica (\d) was killed`)
 	startRoute    = regexp.MustCompile(`/start/\d`)
 	outOfTime     = regexp.MustCompile(`; out of time after .*`)
@@ -181,12 +178,14 @@ func (r *reader) edit(diff string) {
 // do carries out one line of a console block, and checks its output.
 func (r *reader) do(line, shown string) {
 	command, comment, _ := strings.Cut(line, "  # ")
-	command = r.swapLeader(strings.TrimSpace(command))
+	command = strings.TrimSpace(command)
 
 	// Each command has a shell of its own, so the reader keeps the working directory and the jobs.
 	switch {
 	case strings.HasPrefix(command, "cd "):
 		r.dir = filepath.Join(r.dir, strings.TrimPrefix(command, "cd "))
+	case strings.HasPrefix(command, "session=$("):
+		r.session = strings.TrimSpace(r.run(command+"; echo $session", false))
 	case strings.HasPrefix(command, "kill -9 %"):
 		killJob(r.jobs[strings.TrimPrefix(command, "kill -9 %")])
 	case strings.HasSuffix(command, " &"):
@@ -194,24 +193,8 @@ func (r *reader) do(line, shown string) {
 	case strings.HasSuffix(command, " dev"):
 		r.compare(command, shown, r.start(r.shell(command)))
 	default:
-		output := r.run(command, comment == "exits with 1")
-		if strings.HasPrefix(comment, "repeat until") {
-			for giveUp := time.Now().Add(time.Minute); missingLine(command, shown, output) != "" && time.Now().Before(giveUp); {
-				time.Sleep(50 * time.Millisecond)
-				output = r.run(command, false)
-			}
-		}
-		r.compare(command, shown, output)
+		r.compare(command, shown, r.run(command, comment == "exits with 1"))
 	}
-}
-
-// swapLeader swaps replica 1 with the first leader, once that is known.
-func (r *reader) swapLeader(command string) string {
-	if r.leader == "" {
-		return command
-	}
-	swap := strings.NewReplacer("1", r.leader, r.leader, "1")
-	return replicaNumber.ReplaceAllStringFunc(command, swap.Replace)
 }
 
 func (r *reader) shell(command string) *exec.Cmd {
@@ -220,7 +203,7 @@ func (r *reader) shell(command string) *exec.Cmd {
 	cmd := exec.Command("sh", "-c", r.adapt.Replace(script))
 	cmd.Dir = r.dir
 	// The checkout's go.sum has already vouched for the dependencies, so the checksum database is not needed.
-	cmd.Env = append(cmd.Environ(), "GOSUMDB=off", "GOWORK=off", "TMPDIR="+r.tmp)
+	cmd.Env = append(cmd.Environ(), "GOSUMDB=off", "GOWORK=off", "TMPDIR="+r.tmp, "session="+r.session)
 	return cmd
 }
 
@@ -245,9 +228,6 @@ func (r *reader) run(command string, fails bool) (output string) {
 	}
 	if m := killedReplica.FindStringSubmatch(output); m != nil {
 		r.killed = m[1]
-	}
-	if m := namedLeader.FindStringSubmatch(output); m != nil && r.leader == "" {
-		r.leader = m[1]
 	}
 	return output
 }
