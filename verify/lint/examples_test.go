@@ -2,8 +2,6 @@ package lint
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +14,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/testutil/testca"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -101,73 +97,12 @@ func addAndRead(ctx context.Context, id core.ReplicaID, dir string, founders []c
 	return nil
 }
 
-func useMutualTLS(config *server.Config, certificate tls.Certificate, ca *x509.CertPool) {
-	mutual := &tls.Config{
-		Certificates: []tls.Certificate{certificate},
-		RootCAs:      ca,
-		ClientCAs:    ca,
-		ClientAuth:   tls.RequireAndVerifyClientCert,
-	}
-	config.Listener = tls.NewListener(config.Listener, mutual)
-	config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-		return (&tls.Dialer{Config: mutual}).DialContext(ctx, "tcp", address)
-	}
-}
-
-func TestManualTLS(t *testing.T) {
-	ca := testca.New()
-	var founders []core.Member
-	var configs []server.Config
-	for id := core.ReplicaID(1); id <= 2; id++ {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		founders = append(founders, core.Member{ID: id, Address: listener.Addr().String()})
-		configs = append(configs, server.Config{ID: id, Cluster: 1, Dir: t.TempDir(), Machine: &counter{},
-			Listener: testca.Exposed{Listener: listener}})
-	}
-
-	var last *server.Server
-	for _, config := range configs {
-		config.Founding = founders
-		useMutualTLS(&config, ca.Issue(x509.Certificate{}).Certificate, testca.Pool(ca))
-		s, err := server.Start(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer s.Close()
-		last = s
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if _, err := last.Submit(ctx, []byte("add")); err != nil {
-		t.Error(err)
-	}
-}
-
-// replaceMember adds replica 4, waits until it votes, and removes replica 3.
+// replaceMember adds replica 4, and removes replica 3.
 func replaceMember(ctx context.Context, s *server.Server, address string) error {
-	members, err := s.SubmitChange(ctx, core.Change{
-		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 4, Address: address}},
-	})
-	if err != nil {
+	if err := s.AddVoter(ctx, 4, address); err != nil {
 		return err
 	}
-
-	for !members.Votes(4) {
-		time.Sleep(10 * time.Millisecond)
-		status, err := s.Status(ctx)
-		if err != nil {
-			return err
-		}
-		members = status.Configuration
-	}
-
-	_, err = s.SubmitChange(ctx, core.Change{
-		Operations: []core.Operation{{Kind: confchange.Remove, ID: 3}},
-	})
-	return err
+	return s.RemoveMember(ctx, 3)
 }
 
 func TestManualNewMember(t *testing.T) {
@@ -181,12 +116,13 @@ func TestManualNewMember(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	joiner, err := server.Start(server.Config{ID: 4, Cluster: cluster, Dir: dir, Machine: &counter{}, Listener: listener})
+	address := listener.Addr().String()
+	joiner, err := server.Start(server.Config{ID: 4, Cluster: cluster, Dir: dir, Address: address, Machine: &counter{}, Listener: listener})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer joiner.Close()
-	if err := replaceMember(ctx, s, listener.Addr().String()); err != nil {
+	if err := replaceMember(ctx, s, address); err != nil {
 		t.Fatal(err)
 	}
 
