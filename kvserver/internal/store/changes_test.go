@@ -27,7 +27,7 @@ func TestAllAreWoken(t *testing.T) {
 			for n := 0; n < entries; {
 				if _, ok, _ := r.Next(); ok {
 					n++
-				} else if !r.Wait(t.Context(), nil) {
+				} else if !r.Wait(t.Context(), nil, nil) {
 					break
 				}
 			}
@@ -66,7 +66,7 @@ func TestNoReaderSleepsOnAChange(t *testing.T) {
 				for {
 					if _, ok, _ := r.Next(); ok {
 						delivered.Add(1)
-					} else if !r.Wait(t.Context(), nil) {
+					} else if !r.Wait(t.Context(), nil, nil) {
 						return
 					}
 				}
@@ -143,7 +143,7 @@ func checkWaitingReaders(t *testing.T, seed uint64) {
 					w.needless++
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), timeout)
-				woken = r.Wait(ctx, nil)
+				woken = r.Wait(ctx, nil, nil)
 				cancel()
 			}
 		}()
@@ -196,7 +196,7 @@ func TestWaitingReadersAndDroppedChanges(t *testing.T) {
 		for key, outcome := range outcomes {
 			r, _ := c.Read(kv.KeyRange{Start: []byte(key), End: kv.NextKey([]byte(key))}, 1)
 			go func() {
-				for r.Wait(t.Context(), nil) {
+				for r.Wait(t.Context(), nil, nil) {
 					if _, ok, err := r.Next(); ok || err != nil {
 						outcome <- err
 						return
