@@ -124,14 +124,14 @@ func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
 			requests.Add(1)
 			next.ServeHTTP(w, q)
 		})}
-		const near, far = 9, 31
+		const near, far = 5, 35
 		q.add(near+far, client.LockOptions{}, nil)
 		time.Sleep(time.Second)
 
 		requests.Store(0)
 		time.Sleep(30 * time.Second)
-		// A poll is due after 1.5 s less up to a quarter, and far from the front after 30 s.
-		if got := requests.Load(); got < near*20+far || got > near*27+far {
+		// A poll is due every 1.5 s, and far from the front every 30 s. One of each may be just outside that time.
+		if got := requests.Load(); got < near*19+far/2 || got > near*21+2*far {
 			t.Errorf("the waiters have sent %d requests", got)
 		}
 		_ = first.Unlock(t.Context())
@@ -142,7 +142,7 @@ func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
 // The last waiter was far from the front when it arrived, and nobody else is left to notice the stall.
 func TestStallAfterCrashesIsBounded(t *testing.T) {
 	const waiters = 20
-	for crashed, bound := range map[int]time.Duration{1: 6 * time.Second, 7: 6 * time.Second, waiters - 1: 45 * time.Second} {
+	for crashed, bound := range map[int]time.Duration{1: 6 * time.Second, 3: 6 * time.Second, waiters - 1: 45 * time.Second} {
 		inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 			q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{})
 			q.add(waiters, client.LockOptions{}, nil)

@@ -3,6 +3,11 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -48,7 +53,7 @@ func (w *waiter) unwatch() {
 	}
 }
 
-// watchTickets watches the tickets from first to the waiter's own, and goes on to the lock when the awaited one is deleted.
+// watchTickets watches the tickets from first to the waiter's own, until the awaited one is deleted.
 func (w *waiter) watchTickets(q *queueWatch, first []byte, index uint64) {
 	defer q.cancel() // after an error, the next step watches again
 	opts := WatchOptions{Start: string(first), End: string(kv.NextKey(w.ticket)), From: index + 1}
@@ -69,13 +74,24 @@ func (w *waiter) watchTickets(q *queueWatch, first []byte, index uint64) {
 		}
 	}
 
-	// Usually the awaited ticket was exchanged for the lock, and there is nothing to read until that is released. A step
-	// must follow all the same, in case its waiter has only given up.
 	if deleted != 0 {
-		q.moved.Store(true)
-		time.AfterFunc(tryInterval, w.wakeUp)
-		w.watchLock(q, deleted)
+		q.freed.Store(w.pollLock(q.ctx, deleted))
+		q.cancel()
+		w.wakeUp()
 	}
+}
+
+// pollLock waits briefly for the release of the lock after an index, and reports whether it has seen that. Usually the
+// ticket before the waiter's was exchanged for the lock at that index, so there is nothing else to read. Unlike a stream,
+// a long poll leaves its connection for the requests that follow.
+func (w *waiter) pollLock(ctx context.Context, index uint64) bool {
+	params := url.Values{"key": {string(w.lock.key)}, "from": {strconv.FormatUint(index+1, 10)}, "wait": {tryInterval.String()}}
+	body, err := w.lock.client.Call(ctx, http.MethodGet, "/v1/watch?"+params.Encode(), nil)
+	var poll struct{ Changes []kv.EntryChange }
+	if err != nil || json.Unmarshal(body, &poll) != nil {
+		return false // the next step reads the lock
+	}
+	return slices.ContainsFunc(poll.Changes, func(c kv.EntryChange) bool { return c.Gone != "" })
 }
 
 // watchLock watches only the lock. The first waiter is rarely called while that is held, and then answers at its next poll.
