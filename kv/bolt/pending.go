@@ -3,6 +3,7 @@ package bolt
 import (
 	"bytes"
 	"maps"
+	"slices"
 
 	"github.com/google/btree"
 
@@ -50,9 +51,11 @@ func (p *pending) set(key, value []byte) (added bool) {
 
 // drop deletes a range.
 func (p *pending) drop(from, end []byte) {
-	for c, ok := p.first(from, end, false); ok; c, ok = p.first(from, end, false) {
-		p.order.Delete(string(c.name))
-		delete(p.values, string(c.name))
+	for batch := p.first(nil, from, end, false); len(batch) > 0; batch = p.first(batch[:0], from, end, false) {
+		for _, c := range batch {
+			p.order.Delete(string(c.name))
+			delete(p.values, string(c.name))
+		}
 	}
 	p.dropped = p.dropped.with(from, end, 1)
 	p.bytes += len(from) + len(end) + pageBytes
@@ -74,23 +77,27 @@ func (p *pending) eachDropped(drop func(from, end []byte)) {
 	}
 }
 
-// first returns the change with the lowest key in a range or, in reverse, the highest.
-func (p *pending) first(from, end []byte, reverse bool) (found change, ok bool) {
+// batchMax is how many changes one descent of the tree yields.
+const batchMax = 16
+
+// first fills an empty batch with the changes that have the lowest keys in a range or, in reverse, the highest.
+func (p *pending) first(batch []change, from, end []byte, reverse bool) []change {
 	take := func(key string) bool {
 		if reverse && key == string(end) {
 			return true
 		}
-		if ok = string(from) <= key && key < string(end); ok {
-			found = change{[]byte(key), p.values[key]}
+		if key < string(from) || key >= string(end) {
+			return false
 		}
-		return false
+		batch = append(batch, change{[]byte(key), p.values[key]})
+		return len(batch) < batchMax
 	}
 	if reverse {
 		p.order.DescendLessOrEqual(string(end), take)
 	} else {
 		p.order.AscendGreaterOrEqual(string(from), take)
 	}
-	return found, ok
+	return batch
 }
 
 // A scanner visits a range in one direction.
@@ -98,20 +105,27 @@ type scanner func(from, end []byte, visit func(key, value []byte) bool) error
 
 // scan visits a range of the file, which saved reads in the given direction, with the changes applied.
 func (p *pending) scan(saved scanner, from, end []byte, reverse bool, visit func(key, value []byte) bool) error {
-	next, ok := p.first(from, end, reverse)
+	batch := p.first(nil, from, end, reverse)
+	unvisited := batch
 	more, direction := true, 1
 	if reverse {
 		direction = -1
 	}
 	// upto visits the changes up to key, or all of them if it is nil, and reports whether one of them replaces key.
 	upto := func(key []byte) (replaced bool) {
-		for more && ok && (key == nil || direction*bytes.Compare(next.name, key) <= 0) {
+		for more && len(unvisited) > 0 && (key == nil || direction*bytes.Compare(unvisited[0].name, key) <= 0) {
+			next := unvisited[0]
 			more, replaced = next.value == nil || visit(next.name, next.value), bytes.Equal(next.name, key)
-			if reverse {
-				next, ok = p.first(from, next.name, true)
-			} else {
-				next, ok = p.first(append(next.name[:len(next.name):len(next.name)], 0), end, false)
+			unvisited = unvisited[1:]
+			if len(unvisited) > 0 || !more {
+				continue
 			}
+			if reverse {
+				batch = p.first(batch[:0], from, next.name, true)
+			} else {
+				batch = p.first(batch[:0], append(slices.Clip(next.name), 0), end, false)
+			}
+			unvisited = batch
 		}
 		return replaced
 	}
