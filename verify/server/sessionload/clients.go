@@ -150,6 +150,9 @@ func (c *client) submit(ctx context.Context, p *serversim.Process, k *call) {
 			k.executions, before, k.verdicts))
 	}
 
+	if unknown {
+		c.counts.Unknown++
+	}
 	if (err == nil || unknown) && !k.mayApply {
 		k.mayApply = true
 		if k.session != 0 {
