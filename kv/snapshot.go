@@ -89,8 +89,8 @@ type Snapshot struct {
 	clock          uint64
 }
 
-// Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each leaf's index is copied
-// before its next change (copy-on-write).
+// Snapshot returns the current state as a *Snapshot. It copies 32 bytes for each session, and nothing for the keys. Their cost
+// comes later: each leaf's index is copied before its next change (copy-on-write).
 func (m *Machine) Snapshot() io.WriterTo {
 	s := m.snapshotHeader()
 	s.records = m.records.view()
