@@ -11,7 +11,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // registerLoad describes the clients of one register. They are always busy.
@@ -215,14 +215,14 @@ func (o *timedOp) explains(value string) (after string, ok bool) {
 // passed, unless that is 0.
 func barePorcupine(ops []timedOp, cpuMax time.Duration) Verdict {
 	const stepsPerLook = 1024 // Reading the CPU time is a system call.
-	deadline := cputime.Process() + cpuMax
+	deadline := cli.CPUTime() + cpuMax
 	steps := 0
 	late := false
 	model := porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, input, _ any) (bool, any) {
 			steps++
-			late = late || (cpuMax > 0 && steps%stepsPerLook == 0 && cputime.Process() > deadline)
+			late = late || (cpuMax > 0 && steps%stepsPerLook == 0 && cli.CPUTime() > deadline)
 			after, ok := input.(*timedOp).explains(state.(string))
 			return ok && !late, after
 		},

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/confirm"
 	"github.com/seaworthy-raft/seaworthy/linearizability/internal/register"
@@ -277,7 +277,7 @@ func BenchmarkRegister(b *testing.B) {
 	run := func(b *testing.B, check func() Verdict) {
 		b.ReportAllocs()
 		decided := 0.0
-		start := cputime.Process()
+		start := cli.CPUTime()
 		for b.Loop() {
 			switch check() {
 			case Ok:
@@ -287,7 +287,7 @@ func BenchmarkRegister(b *testing.B) {
 			}
 		}
 		b.ReportMetric(decided/float64(b.N), "decided")
-		b.ReportMetric((cputime.Process()-start).Seconds()/float64(b.N), "cpu-s/op")
+		b.ReportMetric((cli.CPUTime()-start).Seconds()/float64(b.N), "cpu-s/op")
 	}
 
 	for _, size := range []int{10_000, 100_000, 1_000_000} {

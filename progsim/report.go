@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/testseeds"
@@ -17,7 +17,7 @@ import (
 const shownLines = 40
 
 // report prints a run's timeline. If the run has a violation, report explains it and fails the test.
-func (h *hunt) report(run *runner.Run, whole bool) {
+func (h *testHunt) report(run *runner.Run, whole bool) {
 	out := h.t.Output()
 	detail := strings.SplitAfter(run.Detail, "\n")
 	timeline := slices.Collect(strings.Lines(string(run.Timeline)))
@@ -41,9 +41,9 @@ func (h *hunt) report(run *runner.Run, whole bool) {
 	}
 
 	fmt.Fprintf(out, "to repeat it with the whole timeline, or to save it for shrinking:\n  %s go test%s %s -run %s\n  %s\n",
-		testseeds.Select(seed), h.test.TagsFlag(), cmdline.Quote(h.test.Package), cmdline.Quote(h.test.Pattern()),
+		testseeds.Select(seed), h.test.TagsFlag(), cli.Quote(h.test.Package), cli.Quote(h.test.Pattern()),
 		h.test.RunCommand(seed))
-	if rest, ok := strings.CutPrefix(cmdline.Program("simrun"), "go run github.com/"); ok && !strings.Contains(rest, "@") {
+	if rest, ok := strings.CutPrefix(cli.Program("simrun"), "go run github.com/"); ok && !strings.Contains(rest, "@") {
 		fmt.Fprintf(out, "if go.sum lacks the dependencies of simrun, first run: go get -tool github.com/%s\n", rest)
 	}
 }
@@ -62,7 +62,7 @@ func excerpt(lines []string, onset time.Duration) []string {
 }
 
 // saveDisks saves the machines' files beyond the end of the test, and returns a sentence about the result.
-func (h *hunt) saveDisks(p engine.Plan, seed uint64) string {
+func (h *testHunt) saveDisks(p engine.Plan, seed uint64) string {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("progsim-seed-%d-", seed))
 	if err == nil {
 		dir, err = h.runner.SaveDisks(h.t.Context(), p, dir)

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
@@ -52,7 +52,7 @@ func TestWhatUsersSee(t *testing.T) {
 		if printed == nil {
 			t.Fatalf("no commands follow the violation:\n%s", out)
 		}
-		for _, command := range []string{printed[2], printed[3] + " --out " + cmdline.Quote(tmp)} {
+		for _, command := range []string{printed[2], printed[3] + " --out " + cli.Quote(tmp)} {
 			replay := exec.CommandContext(t.Context(), "sh", "-c", command)
 			replay.Dir = ".." // a user is rarely in the test's directory
 			replay.Env = cmd.Env

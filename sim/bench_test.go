@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
@@ -64,4 +64,4 @@ func benchmarkSimulation(b *testing.B, checksOff bool) {
 
 // cpuNanos returns the CPU time of this process, including garbage collection. On a busy machine it is more meaningful
 // than wall time.
-func cpuNanos() int64 { return cputime.Process().Nanoseconds() }
+func cpuNanos() int64 { return cli.CPUTime().Nanoseconds() }

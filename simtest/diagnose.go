@@ -19,7 +19,7 @@ var nativeNames = calls.Names{Apply: "Apply", Query: "Query", Snapshot: "Snapsho
 
 // explain returns the full report of a failure. If the state machine alone is to blame, the report begins with that,
 // and leaves out the elections and faults. run returns the options of the failing run, with a fresh recording source.
-func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Outcome, run func() *sim.Options,
+func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *hunt.Outcome, run func() *sim.Options,
 	shrinks bool) string {
 	if out.Verdict == sim.Misuse.String() {
 		return failureText(out)
@@ -57,7 +57,7 @@ func (s *suite) explain(ctx context.Context, dog *watchdog.Dog, out *campaign.Ou
 
 // diagnose repeats a failing run of the user's workload to get its log and queries, and looks for a failure of the
 // state machine on those alone. It returns the explanation, or "" if it finds none.
-func diagnose(dog *watchdog.Dog, out *campaign.Outcome, run *sim.Options) string {
+func diagnose(dog *watchdog.Dog, out *hunt.Outcome, run *sim.Options) string {
 	properties := []string{check.PropertySameState.Name, sim.PropertyLinearizability.Name, sim.PropertyNoPanic.Name,
 		sim.PropertyDeterminism.Name, check.PropertyNoHalt.Name}
 	if run.Workload == nil || !slices.Contains(properties, out.Property()) {

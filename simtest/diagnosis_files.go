@@ -38,7 +38,7 @@ pre { font-size: .85rem; white-space: pre-wrap; overflow-wrap: anywhere; }
 // keepDiagnosis replaces the summary and the report of a run whose state machine alone is to blame. Those that package
 // campaign writes are about elections and faults, which have nothing to do with such a failure. diagnosis is what the test
 // prints. keepDiagnosis returns a line to add to that, if it cannot write the files.
-func keepDiagnosis(out *campaign.Outcome, diagnosis string) (problem string) {
+func keepDiagnosis(out *hunt.Outcome, diagnosis string) (problem string) {
 	if out.Folder == "" {
 		return ""
 	}

@@ -44,7 +44,7 @@ type seedTotals struct {
 	reached                                map[string]uint64 // the number of seeds for each name in Outcome.Reached
 }
 
-func (s *seedTotals) add(out *campaign.Outcome) {
+func (s *seedTotals) add(out *hunt.Outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.seeds++

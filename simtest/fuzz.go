@@ -45,18 +45,18 @@ func FuzzSchedule(f *testing.F, c Config) {
 	told := map[string]bool{}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		run := func() *sim.Options { return c.fuzzOptions(choice.FromBytes(b, fuzzDecisionsMax)) }
-		var out *campaign.Outcome
+		var out *hunt.Outcome
 		s.watch(t, "this input", func(dog *watchdog.Dog) {
 			o := run()
 			o.OnCall = announceTo(dog)
-			out = campaign.OutcomeOf(sim.Run(o), c.Focus)
+			out = hunt.OutcomeOf(sim.Run(o), c.Focus)
 		})
 		out.Command = testCommand(s.pkg, t.Name())
 		if !out.Failed() {
 			return
 		}
 		if dir := artifacts(t); dir != "" {
-			campaign.WriteArtifacts(out, run(), dir)
+			hunt.WriteArtifacts(out, run(), dir)
 		}
 		text := failureText(out)
 		switch {

@@ -10,7 +10,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/fate"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt/fateline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
@@ -26,7 +25,7 @@ func isSet(variable string) bool { return os.Getenv(variable) != "" && os.Getenv
 
 // replayCommand returns the command that replays the run or the script at that path.
 func (s *suite) replayCommand(path string) string {
-	return envReplay + "=" + campaign.ShellQuote(path) + " " + testCommand(s.pkg, s.test)
+	return envReplay + "=" + hunt.ShellQuote(path) + " " + testCommand(s.pkg, s.test)
 }
 
 // seedCommand returns the command that runs one seed.
@@ -36,10 +35,10 @@ func (s *suite) seedCommand(seed uint64) string {
 
 // inspected returns the one run that the environment asks for, or nil if the test should run its seeds. scenario is
 // that of the first seed.
-func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *campaign.Single {
+func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *hunt.Single {
 	t.Helper()
 	c := s.config
-	single := &campaign.Single{Workload: c.Workload, Disk: c.Disk, Host: c.Host}
+	single := &hunt.Single{Workload: c.Workload, Disk: c.Disk, Host: c.Host}
 	switch name := os.Getenv(envReplay); {
 	case name != "":
 		if _, err := os.Stat(name); err != nil {
@@ -48,7 +47,7 @@ func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *campaign.Single
 		if isScript(scriptAt(name)) {
 			t.Skipf("%s names a script of another test", envReplay)
 		}
-		target, err := campaign.ParseTarget(name)
+		target, err := hunt.ParseTarget(name)
 		if err != nil {
 			t.Fatalf("%s: %v", envReplay, err)
 		}
@@ -76,7 +75,7 @@ func (s *suite) inspected(t *testing.T, scenario *sim.Scenario) *campaign.Single
 }
 
 // inspectWorkload inspects a run of Seeds, and explains its failure.
-func (s *suite) inspectWorkload(t *testing.T, single *campaign.Single) {
+func (s *suite) inspectWorkload(t *testing.T, single *hunt.Single) {
 	t.Helper()
 	var in inspection
 	ctx := t.Context()
@@ -96,7 +95,7 @@ func (s *suite) inspectWorkload(t *testing.T, single *campaign.Single) {
 }
 
 // optionsOf returns the options that repeat a run once.
-func optionsOf(single *campaign.Single) (o *sim.Options, err error) {
+func optionsOf(single *hunt.Single) (o *sim.Options, err error) {
 	o = &sim.Options{Seed: single.Seed, Focus: single.Focus, Scenario: single.Scenario, Source: choice.New(single.Seed)}
 	if single.Repro != nil {
 		if o, err = single.Repro.Options(); err != nil {
@@ -109,7 +108,7 @@ func optionsOf(single *campaign.Single) (o *sim.Options, err error) {
 
 // An inspection is the result of inspect.
 type inspection struct {
-	out      *campaign.SingleOutcome
+	out      *hunt.SingleOutcome
 	err      error
 	cause    string // the failure in the user's terms, if it is known
 	analysis string
@@ -117,8 +116,8 @@ type inspection struct {
 }
 
 // inspect executes one run, with its trace and its analysis if the environment asks for them.
-func inspect(ctx context.Context, dog *watchdog.Dog, single *campaign.Single) (in inspection) {
-	viewer := campaign.NewViewer(os.Stdout, campaign.ViewOptions{Events: true})
+func inspect(ctx context.Context, dog *watchdog.Dog, single *hunt.Single) (in inspection) {
+	viewer := hunt.NewViewer(os.Stdout, hunt.ViewOptions{Events: true})
 	if isSet(envTrace) {
 		single.Begin = viewer.Begin
 		single.Trace = func(e *sim.TraceEvent) {
@@ -134,11 +133,11 @@ func inspect(ctx context.Context, dog *watchdog.Dog, single *campaign.Single) (i
 		return in
 	}
 	dog.Leave()
-	o := fate.Options{Run: fateline.RunOf(single, in.out)}
+	o := fate.Options{Run: hunt.RunOf(single, in.out)}
 	o.Run.OnCall = announceTo(dog)
-	if kept := fateline.Kept(single); in.out.Result.Failure != nil {
+	if kept := hunt.KeptFate(single); in.out.Result.Failure != nil {
 		if found := fate.Find(ctx, in.out.Result, o); found != nil {
-			line := fateline.Of(in.out.Result, found)
+			line := hunt.FateOf(in.out.Result, found)
 			in.analysis = line.Text()
 			if in.out.Repeated() {
 				line.TraceHash = single.Repro.TraceHash
@@ -148,7 +147,7 @@ func inspect(ctx context.Context, dog *watchdog.Dog, single *campaign.Single) (i
 	} else if kept == nil || in.out.Loose {
 		in.analysis = "The run does not fail, so there is nothing to analyze.\n"
 	} else if fix := fate.TryFix(ctx, single.Repro.Tape, kept.Places, o); fix != nil {
-		in.analysis, in.unfixed = fateline.FixText(fix), fix.Now > 0
+		in.analysis, in.unfixed = hunt.FixText(fix), fix.Now > 0
 	}
 	return in
 }
@@ -163,7 +162,7 @@ func (in *inspection) report(t *testing.T) {
 		b.WriteString(in.cause + "\n")
 		in.out.Story = nil
 	}
-	_ = in.out.WriteText(&b, campaign.Style{}) // a Builder never fails
+	_ = in.out.WriteText(&b, hunt.Style{}) // a Builder never fails
 	b.WriteString(in.analysis)
 	if in.err != nil {
 		b.WriteString(in.err.Error())
@@ -171,7 +170,7 @@ func (in *inspection) report(t *testing.T) {
 	t.Log(b.String())
 	if in.out.Failure != nil || in.unfixed || in.err != nil {
 		t.Fail()
-	} else if in.out.ExitCode == campaign.ExitDrift {
+	} else if in.out.ExitCode == hunt.ExitDrift {
 		t.Skip("the run passes, but it has left the recorded decisions, so that proves nothing")
 	}
 }

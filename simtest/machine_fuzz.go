@@ -135,13 +135,13 @@ func (m *machineTest) initialInput(seed uint64, dog *watchdog.Dog) []byte {
 
 // tryInput runs one input. It returns the calls that have failed if the state machine is to blame, or else the outcome
 // of a cluster that has failed. Both are nil after a pass.
-func (m *machineTest) tryInput(all *workloads, input []byte, seed uint64) (*calls.Run, *campaign.Outcome) {
+func (m *machineTest) tryInput(all *workloads, input []byte, seed uint64) (*calls.Run, *hunt.Outcome) {
 	if m.caller == nil {
 		return calls.Fuzz(m.subject, all.dog, input, seed, cmp.Or(m.operations, operationsDefault)), nil
 	}
 
 	o := m.fuzzOptions(seed, choice.FromBytes(input, fuzzDecisionsMax), all)
-	out := campaign.OutcomeOf(sim.Run(o), "")
+	out := hunt.OutcomeOf(sim.Run(o), "")
 	if failed := all.failedRun(); failed != nil || !out.Failed() {
 		return failed, nil
 	}

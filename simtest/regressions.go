@@ -25,7 +25,7 @@ type regression struct {
 	// Marks lists the coverage marks that the run must still reach.
 	Marks []string `json:"marks"`
 
-	campaign.Repro
+	hunt.Repro
 }
 
 func readRegression(name string) (*regression, error) {
@@ -110,7 +110,7 @@ func Regressions(t *testing.T, dir string) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			r := sim.Run(o)
-			out := campaign.OutcomeOf(r, k.Focus)
+			out := hunt.OutcomeOf(r, k.Focus)
 			out.Command = testCommand(pkg, t.Name())
 			if out.Failed() {
 				t.Errorf("the run that once broke this fails again: %s\n%s", k.Broke, failureText(out))

@@ -62,7 +62,7 @@ func (c *Config) options() *sim.Options {
 func (c *Config) check() error {
 	if c.FailuresMax < 0 {
 		return fmt.Errorf("simtest: stop after %d failures: must be at least 1, or 0 for the default of %d",
-			c.FailuresMax, campaign.FailuresMax)
+			c.FailuresMax, hunt.FailuresMax)
 	}
 	if err := c.options().Check(); err != nil {
 		return fmt.Errorf("simtest: %w", err)
@@ -124,9 +124,9 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario, 
 		if c.Scenario != nil {
 			c.Focus = ""
 		}
-		var out *campaign.Outcome
+		var out *hunt.Outcome
 		var text string
-		o := campaign.Options{
+		o := hunt.Options{
 			Focus: c.Focus, Scenario: c.Scenario, Workload: c.Workload, Disk: c.Disk, Host: c.Host, Dir: artifacts(t),
 			Command: func(uint64) string { return testCommand(s.pkg, t.Name()) },
 		}
@@ -200,7 +200,7 @@ func (c *Config) seeds(getenv func(string) string, short bool) (seedRange, error
 		return r, fmt.Errorf("%s 0: no seed would be run, and the test would pass", what)
 	case r.n > seedsMax:
 		return r, fmt.Errorf(
-			"%s %d: a test runs at most %d seeds; for more, use simrun hunt, or campaign.Run for your own state machine",
+			"%s %d: a test runs at most %d seeds; for more, use simrun hunt, or hunt.Run for your own state machine",
 			what, r.n, seedsMax)
 	case r.first > math.MaxUint64-(r.n-1):
 		return r, fmt.Errorf("%d seeds from %d on go beyond the largest seed", r.n, r.first)
@@ -254,7 +254,7 @@ func packageOf(function string) string {
 
 // testCommand returns the command that runs this test and no other.
 func testCommand(pkg, test string) string {
-	return fmt.Sprintf("go test -count=1 -run %s %s", campaign.ShellQuote(exactPattern(test)), pkg)
+	return fmt.Sprintf("go test -count=1 -run %s %s", hunt.ShellQuote(exactPattern(test)), pkg)
 }
 
 // exactPattern returns the value of -run that selects a test.
@@ -267,9 +267,9 @@ func exactPattern(test string) string {
 }
 
 // failureText returns everything that a test reports about a failing run.
-func failureText(out *campaign.Outcome) string {
+func failureText(out *hunt.Outcome) string {
 	var b strings.Builder
-	_ = out.WriteText(&b, campaign.Style{}) // a Builder never fails
+	_ = out.WriteText(&b, hunt.Style{}) // a Builder never fails
 	if out.Folder == "" && out.Verdict != sim.Misuse.String() {
 		b.WriteString("  run it with -artifacts to keep a folder that explains the failure\n")
 	}

@@ -102,15 +102,15 @@ func TestConfigIsChecked(t *testing.T) {
 
 // The first failure of each property is reported in full, and no more seeds start once enough have failed.
 func TestTally(t *testing.T) {
-	fails := func(seed uint64, property string) *campaign.Outcome {
-		return campaign.OutcomeOf(&sim.Result{
+	fails := func(seed uint64, property string) *hunt.Outcome {
+		return hunt.OutcomeOf(&sim.Result{
 			Seed: seed, Verdict: sim.Safety,
 			Failure: &sim.Failure{Property: property, Detail: "the whole story", Replica: -1},
 		}, "")
 	}
 	y := newTally(3)
 	for _, c := range []struct {
-		out  *campaign.Outcome
+		out  *hunt.Outcome
 		full bool // text
 	}{{fails(4, "Log Matching"), true}, {fails(5, "One Vote"), true}, {fails(9, "One Vote"), false}} {
 		if _, enough := y.full(); enough {
@@ -134,7 +134,7 @@ func TestTally(t *testing.T) {
 	}
 	one := newTally(0)
 	one.add(fails(1, "One Vote"))
-	if one.most != campaign.FailuresMax || one.text() != "" {
+	if one.most != hunt.FailuresMax || one.text() != "" {
 		t.Errorf("after one of %d failures it says %q", one.most, one.text())
 	}
 }
@@ -231,8 +231,8 @@ func TestKeptRunIsTheRecordedOne(t *testing.T) {
 	run := func() *sim.Options {
 		return &sim.Options{Scenario: &scenario, Source: choice.NewRecording(1), MaxNanos: 1e9}
 	}
-	recorded := campaign.OutcomeOf(sim.Run(run()), "")
-	campaign.WriteArtifacts(recorded, run(), dir)
+	recorded := hunt.OutcomeOf(sim.Run(run()), "")
+	hunt.WriteArtifacts(recorded, run(), dir)
 	name := filepath.Join(dir, "repro.json")
 	repro, err := os.ReadFile(name)
 	if err != nil {

@@ -19,7 +19,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		t.Skip("it shrinks a long run; TestFailureOfAFuzzerIsMadeSmaller shrinks a short one")
 	}
 	c := Config{Workload: faulty.Counter}
-	o := campaign.Options{Workload: c.Workload, Dir: t.TempDir()}
+	o := hunt.Options{Workload: c.Workload, Dir: t.TempDir()}
 	for seed := uint64(1); seed < 100; seed++ {
 		out := o.RunSeed(seed)
 		if !out.Failed() {
@@ -29,7 +29,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		if !strings.HasPrefix(text, out.Verdict+": "+out.Property()) {
 			t.Error(text)
 		}
-		small, err := campaign.ReadRepro(filepath.Join(out.Folder, "small"))
+		small, err := hunt.ReadRepro(filepath.Join(out.Folder, "small"))
 		if err != nil || small.Property != out.Property() || small.Steps > out.Steps {
 			t.Fatalf("%+v, %v", small, err)
 		}
@@ -58,10 +58,10 @@ func TestFailureOfAFuzzerIsMadeSmaller(t *testing.T) {
 		if failed.Failure == nil {
 			continue
 		}
-		out := campaign.OutcomeOf(failed, "")
+		out := hunt.OutcomeOf(failed, "")
 		out.Folder = t.TempDir()
 		_, text := (&suite{config: &c}).smaller(t.Context(), out, c.fuzzOptions(choice.Replay(failed.Tape)))
-		small, err := campaign.ReadRepro(filepath.Join(out.Folder, campaign.SmallName))
+		small, err := hunt.ReadRepro(filepath.Join(out.Folder, hunt.SmallName))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,13 +13,13 @@ type tally struct {
 	most int // the number of failures after which no more seeds are run
 
 	mu     sync.Mutex
-	failed []*campaign.Outcome
+	failed []*hunt.Outcome
 	shown  map[string]bool // kinds of failures that were reported in full
 }
 
 func newTally(most int) *tally {
 	if most == 0 {
-		most = campaign.FailuresMax
+		most = hunt.FailuresMax
 	}
 	return &tally{most: most, shown: map[string]bool{}}
 }
@@ -32,7 +32,7 @@ func (y *tally) full() (failed int, ok bool) {
 }
 
 // add records a failure, and reports whether it is the first of its kind. text is the least that its subtest reports.
-func (y *tally) add(out *campaign.Outcome) (text string, first bool) {
+func (y *tally) add(out *hunt.Outcome) (text string, first bool) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	y.failed = append(y.failed, out)
@@ -41,7 +41,7 @@ func (y *tally) add(out *campaign.Outcome) (text string, first bool) {
 	}
 	kind := out.Fingerprint()
 	if y.shown[kind] {
-		return out.BriefText(campaign.Style{}), false
+		return out.BriefText(hunt.Style{}), false
 	}
 	y.shown[kind] = true
 	return failureText(out), true
@@ -59,5 +59,5 @@ func (y *tally) text() string {
 		stopped = ", and no more were run"
 	}
 	return fmt.Sprintf("%d seeds failed%s; by property, with the command that repeats the first seed of each:\n%s",
-		len(y.failed), stopped, campaign.GroupsText(campaign.Groups(y.failed), campaign.Style{}))
+		len(y.failed), stopped, hunt.GroupsText(hunt.Groups(y.failed), hunt.Style{}))
 }

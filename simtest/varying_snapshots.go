@@ -17,7 +17,7 @@ import (
 // passesWithVaryingSnapshots returns the outcome of a passing run if out has failed only because two runs differ, and
 // the state machine's snapshots explain that. Otherwise it returns nil. A correct state machine may write one state in
 // several ways, as encoding/gob does with a map, and those bytes are part of the trace.
-func passesWithVaryingSnapshots(dog *watchdog.Dog, out *campaign.Outcome, again func() *sim.Options) *campaign.Outcome {
+func passesWithVaryingSnapshots(dog *watchdog.Dog, out *hunt.Outcome, again func() *sim.Options) *hunt.Outcome {
 	run := again()
 	// If the first run has had a violation, the detail begins with that.
 	onlyDiffers := out.Property() == sim.PropertyDeterminism.Name && strings.HasPrefix(out.Failure.Detail, "two runs")
@@ -29,7 +29,7 @@ func passesWithVaryingSnapshots(dog *watchdog.Dog, out *campaign.Outcome, again 
 	if r.Failure != nil || !snapshotsVary(run.Workload().Machine(), log) || diagnose(dog, out, again()) != "" {
 		return nil
 	}
-	return campaign.OutcomeOf(r, out.Focus)
+	return hunt.OutcomeOf(r, out.Focus)
 }
 
 // snapshotsVary applies log to m, and reports whether snapshots of one of its states have had different bytes.

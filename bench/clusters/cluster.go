@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 )
 
@@ -143,7 +143,7 @@ func (c *cluster) answers(ctx context.Context) bool {
 
 // cpuTime is what the replicas and their clients have used so far, on all processors.
 func (c *cluster) cpuTime() time.Duration {
-	sum := cputime.Process()
+	sum := cli.CPUTime()
 	for _, m := range c.members {
 		if p, ok := m.(*process); ok {
 			sum += p.status().CPU

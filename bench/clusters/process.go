@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // The roles of this program's child processes.
@@ -91,6 +91,6 @@ func serve(a replicaArguments) error {
 		}
 	}()
 	return child.Serve(func(struct{}) (status, error) {
-		return status{l.Addr().String(), r.leads(), cputime.Process()}, nil
+		return status{l.Addr().String(), r.leads(), cli.CPUTime()}, nil
 	})
 }

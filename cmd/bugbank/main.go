@@ -20,7 +20,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
 	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
@@ -37,9 +36,9 @@ const exitFailed = 1
 
 // run runs the command and returns its exit code.
 func run(ctx context.Context, args []string, stderr io.Writer) int {
-	if err := campaign.CheckEnvironment(); err != nil {
+	if err := hunt.CheckEnvironment(); err != nil {
 		fmt.Fprintf(stderr, "bugbank: %v\n", err)
-		return campaign.ExitUsage
+		return hunt.ExitUsage
 	}
 	root := root()
 	root.SetArgs(args)
@@ -58,7 +57,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) int {
 		return exitFailed
 	}
 	fmt.Fprintf(stderr, "bugbank: %v\nrun '%s --help' for usage\n", err, cmd.CommandPath())
-	return campaign.ExitUsage
+	return hunt.ExitUsage
 }
 
 func root() *cobra.Command {
@@ -78,7 +77,7 @@ returns its exit code.`,
 	}
 	root.PersistentPreRunE = refuseDashes
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(check(), build(), hunt(), replay(), mutants(), serverBugs())
+	root.AddCommand(check(), build(), huntBugs(), replay(), mutants(), serverBugs())
 	return root
 }
 
@@ -169,7 +168,7 @@ func build() *cobra.Command {
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
 				name := filepath.Join(dir, "simrun-"+bugs[0].ID)
-				if err := output.CheckFile(name, "a simrun binary", isSimrun); err != nil {
+				if err := cli.CheckOutputFile(name, "a simrun binary", isSimrun); err != nil {
 					return err
 				}
 				program, err := bugs[0].Build(cmd.Context(), tmp)
@@ -198,7 +197,7 @@ func isSimrun(content []byte) bool {
 	return err == nil && strings.HasSuffix(info.Path, "/cmd/simrun")
 }
 
-func hunt() *cobra.Command {
+func huntBugs() *cobra.Command {
 	o := bugbank.CampaignOptions{}
 	var asJSON bool
 	var bank *string
@@ -235,7 +234,7 @@ that their CPU times are comparable.`,
 					fmt.Fprintf(os.Stderr, "  seed %d fails without the bug too: %s\n", s.Seed, s.Check)
 				}
 				if asJSON {
-					return campaign.WriteLine(os.Stdout, f)
+					return hunt.WriteLine(os.Stdout, f)
 				}
 				return nil
 			}
@@ -297,7 +296,7 @@ func replay() *cobra.Command {
   bugbank replay simrun-out/B040-seed-17 -- --trace`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			repro, err := campaign.ReadRepro(args[0])
+			repro, err := hunt.ReadRepro(args[0])
 			if err != nil {
 				return err
 			}

@@ -30,34 +30,34 @@ func TestExitCodes(t *testing.T) {
 	}{
 		{atRoot, "--help", 0, ""},
 		{atRoot, "--version", 0, ""},
-		{atRoot, "nonsense", campaign.ExitUsage, "unknown command"},
-		{atRoot, "hunt --nonsense", campaign.ExitUsage, "unknown flag: --nonsense"},
-		{atRoot, "hunt --bases one", campaign.ExitUsage, "invalid argument"},
-		{atRoot, "hunt --bases 1,1 B040", campaign.ExitUsage, "two hunts from base 1"},
-		{atRoot, "hunt --bases 18446744073709551615 B040", campaign.ExitUsage, "beyond the largest seed"},
-		{atRoot, "hunt --seeds 10 --bases 18446744073709551610 B040", campaign.ExitUsage, "beyond the largest seed"},
-		{atRoot, "hunt --seeds 0", campaign.ExitUsage, "nothing would be hunted"},
-		{atRoot, "hunt --seeds -1", campaign.ExitUsage, "invalid argument"},
-		{atRoot, "hunt --jobs 100000000000", campaign.ExitUsage, "at most 1024"},
-		{atRoot, "hunt --jobs -1", campaign.ExitUsage, "-1 workers"},
-		{atRoot, "hunt --parallel 100000000000", campaign.ExitUsage, "bugs at the same time: 100000000000"},
-		{atRoot, "hunt --parallel -1", campaign.ExitUsage, "bugs at the same time: -1"},
-		{atRoot, "hunt --cpu -1s", campaign.ExitUsage, "must not be negative"},
-		{atRoot, "hunt --cpu 0", campaign.ExitUsage, "nothing would be hunted"},
-		{atRoot, "hunt --limit -1s", campaign.ExitUsage, "must not be negative"},
-		{atRoot, "hunt --out go.mod/below", campaign.ExitUsage, "cannot be written"},
-		{atRoot, "hunt B999999", campaign.ExitUsage, `no row "B999999"`},
-		{atRoot, "hunt --bank docs", campaign.ExitUsage, "no files named *.patch"},
-		{atRoot, "check B999999", campaign.ExitUsage, `no row "B999999"`},
-		{atRoot, "server B999999", campaign.ExitUsage, `no row "B999999"`},
-		{atRoot, "server --sample -1", campaign.ExitUsage, "must not be negative"},
-		{atRoot, "server --bank docs", campaign.ExitUsage, "no files named *.patch"},
-		{atRoot, "build", campaign.ExitUsage, "accepts 1 arg"},
-		{atRoot, "build B040 B041", campaign.ExitUsage, "accepts 1 arg"},
-		{atRoot, "replay -", campaign.ExitUsage, "cannot be standard input"},
-		{atRoot, "build B999999 --out -", campaign.ExitUsage, "--out cannot be standard input"},
-		{atRoot, "replay " + filepath.Join(nowhere, "seed-1"), campaign.ExitUsage, "seed-1"},
-		{nowhere, "check", campaign.ExitUsage, "at the root of the module"},
+		{atRoot, "nonsense", hunt.ExitUsage, "unknown command"},
+		{atRoot, "hunt --nonsense", hunt.ExitUsage, "unknown flag: --nonsense"},
+		{atRoot, "hunt --bases one", hunt.ExitUsage, "invalid argument"},
+		{atRoot, "hunt --bases 1,1 B040", hunt.ExitUsage, "two hunts from base 1"},
+		{atRoot, "hunt --bases 18446744073709551615 B040", hunt.ExitUsage, "beyond the largest seed"},
+		{atRoot, "hunt --seeds 10 --bases 18446744073709551610 B040", hunt.ExitUsage, "beyond the largest seed"},
+		{atRoot, "hunt --seeds 0", hunt.ExitUsage, "nothing would be hunted"},
+		{atRoot, "hunt --seeds -1", hunt.ExitUsage, "invalid argument"},
+		{atRoot, "hunt --jobs 100000000000", hunt.ExitUsage, "at most 1024"},
+		{atRoot, "hunt --jobs -1", hunt.ExitUsage, "-1 workers"},
+		{atRoot, "hunt --parallel 100000000000", hunt.ExitUsage, "bugs at the same time: 100000000000"},
+		{atRoot, "hunt --parallel -1", hunt.ExitUsage, "bugs at the same time: -1"},
+		{atRoot, "hunt --cpu -1s", hunt.ExitUsage, "must not be negative"},
+		{atRoot, "hunt --cpu 0", hunt.ExitUsage, "nothing would be hunted"},
+		{atRoot, "hunt --limit -1s", hunt.ExitUsage, "must not be negative"},
+		{atRoot, "hunt --out go.mod/below", hunt.ExitUsage, "cannot be written"},
+		{atRoot, "hunt B999999", hunt.ExitUsage, `no row "B999999"`},
+		{atRoot, "hunt --bank docs", hunt.ExitUsage, "no files named *.patch"},
+		{atRoot, "check B999999", hunt.ExitUsage, `no row "B999999"`},
+		{atRoot, "server B999999", hunt.ExitUsage, `no row "B999999"`},
+		{atRoot, "server --sample -1", hunt.ExitUsage, "must not be negative"},
+		{atRoot, "server --bank docs", hunt.ExitUsage, "no files named *.patch"},
+		{atRoot, "build", hunt.ExitUsage, "accepts 1 arg"},
+		{atRoot, "build B040 B041", hunt.ExitUsage, "accepts 1 arg"},
+		{atRoot, "replay -", hunt.ExitUsage, "cannot be standard input"},
+		{atRoot, "build B999999 --out -", hunt.ExitUsage, "--out cannot be standard input"},
+		{atRoot, "replay " + filepath.Join(nowhere, "seed-1"), hunt.ExitUsage, "seed-1"},
+		{nowhere, "check", hunt.ExitUsage, "at the root of the module"},
 		{torn, "check", exitFailed, "manifest.json"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestExitCodes(t *testing.T) {
 			if code != c.code || !strings.Contains(stderr.String(), c.says) {
 				t.Errorf("exit code %d, want %d; it says %q", code, c.code, stderr.String())
 			}
-			if hint := strings.Contains(stderr.String(), "--help' for usage"); hint != (c.code == campaign.ExitUsage) {
+			if hint := strings.Contains(stderr.String(), "--help' for usage"); hint != (c.code == hunt.ExitUsage) {
 				t.Errorf("it says %q", stderr.String())
 			}
 		})
@@ -89,7 +89,7 @@ func TestForeignFilesAreKept(t *testing.T) {
 		}
 		var stderr strings.Builder
 		code := run(t.Context(), args, &stderr)
-		if code != campaign.ExitUsage || !strings.Contains(stderr.String(), "refusing to") {
+		if code != hunt.ExitUsage || !strings.Contains(stderr.String(), "refusing to") {
 			t.Errorf("%v: exit code %d, output %q", args, code, &stderr)
 		}
 		if got, err := os.ReadFile(name); string(got) != content {

@@ -146,7 +146,7 @@ func (o *mutantsOptions) complete(cmd *cobra.Command) error {
 }
 
 func (o *mutantsOptions) run(cmd *cobra.Command) error {
-	shard, err := campaign.ParseShard(o.shard)
+	shard, err := hunt.ParseShard(o.shard)
 	if err != nil {
 		return err
 	}
@@ -257,7 +257,7 @@ func (o *mutantsOptions) judge(cmd *cobra.Command, j *mutation.Judge, places []*
 		defer mu.Unlock()
 		finished++
 		fmt.Fprintf(cmd.ErrOrStderr(), "%d of %d: %s: %s\n", finished, len(places), v.By, v)
-		return campaign.WriteLine(out, v)
+		return hunt.WriteLine(out, v)
 	}
 
 	var failed error

@@ -188,7 +188,7 @@ func (o *serverOptions) report(ctx context.Context, ids []string, hunts []chan s
 
 func (o *serverOptions) write(out io.Writer, line serverLine) error {
 	if o.asJSON {
-		return campaign.WriteLine(out, line)
+		return hunt.WriteLine(out, line)
 	}
 	_, err := fmt.Fprintln(out, line)
 	return err

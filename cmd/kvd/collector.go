@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // By default Go lets the heap double between collections, because it assumes that a collection costs in proportion to
@@ -72,7 +72,7 @@ func releaseWhenIdle() {
 	idle := 0
 	for range time.Tick(idleInterval) {
 		before := used
-		used, idle = cputime.Process(), idle+1
+		used, idle = cli.CPUTime(), idle+1
 		if used-before >= idleCPU {
 			idle = 0
 		}

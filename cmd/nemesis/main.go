@@ -19,8 +19,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
 	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/verify/nemesis"
 )
@@ -144,7 +142,7 @@ func (p *program) runCluster(ctx context.Context) error {
 	}
 	// A run with real processes cannot be reproduced, so the directory of an earlier one is never reused. The new
 	// directory holds only this run's files, which makes it safe to remove.
-	if dir, err = output.NewDir(dir); err != nil {
+	if dir, err = cli.NewDir(dir); err != nil {
 		return failure{err}
 	}
 	repeat := p.repeatCommand()
@@ -186,12 +184,12 @@ func (p *program) runCluster(ctx context.Context) error {
 func (p *program) repeatCommand() string {
 	o := &p.options
 	command := fmt.Sprintf("%s --seed %d --for %v --replicas %d --rate %d",
-		cmdline.Program("nemesis"), o.Seed, o.For, o.Replicas, o.Rate)
+		cli.Program("nemesis"), o.Seed, o.For, o.Replicas, o.Rate)
 	for _, flag := range []struct{ name, value string }{
 		{"faults", strings.Join(o.Faults, ",")}, {"kvd", o.Program}, {"bug", p.bug}, {"engine", o.Engine},
 	} {
 		if flag.value != "" {
-			command += " --" + flag.name + " " + cmdline.Quote(flag.value)
+			command += " --" + flag.name + " " + cli.Quote(flag.value)
 		}
 	}
 	if o.SeparateSnapshots {
@@ -202,13 +200,13 @@ func (p *program) repeatCommand() string {
 
 // hints returns the commands that examine the failed run in dir, and the one that repeats it.
 func hints(dir, repeat string) string {
-	simrun := cmdline.Program("simrun")
+	simrun := cli.Program("simrun")
 	text := "the files of this run are in " + dir + "\n"
 
 	// A run that fails after its history has passed does not keep that.
 	history := filepath.Join(dir, nemesis.HistoryFile)
 	if _, err := os.Stat(history); err == nil {
-		text += fmt.Sprintf("  %s check %s\n", simrun, cmdline.Quote(history))
+		text += fmt.Sprintf("  %s check %s\n", simrun, cli.Quote(history))
 	}
-	return text + fmt.Sprintf("  %s replay %s\n  %s", simrun, filepath.Join(cmdline.Quote(dir), "replica-*", "recordings"), repeat)
+	return text + fmt.Sprintf("  %s replay %s\n  %s", simrun, filepath.Join(cli.Quote(dir), "replica-*", "recordings"), repeat)
 }

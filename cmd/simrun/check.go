@@ -156,7 +156,7 @@ func (p *program) checkFile(name string, o *checkOptions) error {
 		p.code = line.Exit
 	}
 	if p.json {
-		return cli.Internal(campaign.WriteLine(p.stdout, &line))
+		return cli.Internal(hunt.WriteLine(p.stdout, &line))
 	}
 	_, err = io.WriteString(p.stdout, line.text(&j, o.steps)+line.notes(&j))
 	return cli.Internal(err)

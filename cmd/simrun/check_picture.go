@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/linearizability/recorded"
 )
@@ -20,7 +20,7 @@ const (
 )
 
 func checkPictureFile(name string) error {
-	return output.CheckFile(name, "a picture of a history", func(content []byte) bool {
+	return cli.CheckOutputFile(name, "a picture of a history", func(content []byte) bool {
 		return bytes.HasPrefix(content, []byte("<!doctype html>")) &&
 			(bytes.Contains(content, []byte(porcupineTitle)) || bytes.Contains(content, []byte(contradictionTitle)))
 	})

@@ -13,7 +13,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt/fateline"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/shrink"
 	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -22,7 +21,7 @@ import (
 // coreSubject is the simulator of package sim, which runs the Raft core and the store in this process.
 type coreSubject struct {
 	*program
-	// These are set by flags. A hunt takes its focus from campaign.Options instead.
+	// These are set by flags. A hunt takes its focus from hunt.Options instead.
 	focus        string
 	until        uint64
 	scenarioFile string
@@ -36,7 +35,7 @@ func (s *coreSubject) shrinkBudget() shrinkBudget {
 
 func (s *coreSubject) close() {}
 
-func (s *coreSubject) prepareHunt(_ context.Context, o *campaign.Options) error {
+func (s *coreSubject) prepareHunt(_ context.Context, o *hunt.Options) error {
 	if s.scenario == nil {
 		return nil
 	}
@@ -52,11 +51,11 @@ func (s *coreSubject) prepareHunt(_ context.Context, o *campaign.Options) error 
 
 // runCommand returns the command that repeats one seed of the scenario.
 func (s *coreSubject) runCommand(seed uint64) string {
-	return campaign.SimrunCommand() + fmt.Sprintf("run --seed %d --scenario %s", seed, campaign.ShellQuote(s.scenarioFile))
+	return hunt.SimrunCommand() + fmt.Sprintf("run --seed %d --scenario %s", seed, hunt.ShellQuote(s.scenarioFile))
 }
 
 func (s *coreSubject) runSeed(ctx context.Context, seed uint64, dir string, show detail) (finishedRun, error) {
-	single := &campaign.Single{Seed: seed, Scenario: s.scenario, Dir: dir}
+	single := &hunt.Single{Seed: seed, Scenario: s.scenario, Dir: dir}
 	if s.scenario != nil && dir == "" {
 		single.Command = s.runCommand(seed)
 	}
@@ -72,8 +71,8 @@ func (s *coreSubject) replay(ctx context.Context, target string, show detail) (f
 }
 
 // parseTarget returns the run that an argument names. If that is a failure of another tester, the error says what to do.
-func parseTarget(target string) (*campaign.Single, error) {
-	single, err := campaign.ParseTarget(target)
+func parseTarget(target string) (*hunt.Single, error) {
+	single, err := hunt.ParseTarget(target)
 	switch {
 	case err != nil && isPipe(target): // it cannot be read again to find out what it held
 		return nil, fmt.Errorf("only a repro.json can come from a pipe, so save a plan or a recording in a file first: %w", err)
@@ -99,14 +98,14 @@ func checkSimulated(target string) error {
 
 // onlyBuiltIn explains why a command that analyzes a run cannot replay it, if err says that the run has the user's code.
 func onlyBuiltIn(err error) error {
-	if errors.Is(err, campaign.ErrForeign) {
+	if errors.Is(err, hunt.ErrForeign) {
 		return fmt.Errorf("this command is only for runs of the store and the disks that are built into simrun: %w", err)
 	}
 	return err
 }
 
 // execute applies the flags to a run, and makes it.
-func (s *coreSubject) execute(ctx context.Context, single *campaign.Single, show detail) (*coreRun, error) {
+func (s *coreSubject) execute(ctx context.Context, single *hunt.Single, show detail) (*coreRun, error) {
 	switch {
 	case s.focus == "":
 	case single.Repro != nil:
@@ -119,7 +118,7 @@ func (s *coreSubject) execute(ctx context.Context, single *campaign.Single, show
 	single.Until = s.until
 	single.Stop = func() bool { return ctx.Err() != nil }
 
-	viewer := campaign.NewViewer(s.stdout, campaign.ViewOptions{JSON: s.json, Events: show == showEvents, Style: styleFor(s.stdout)})
+	viewer := hunt.NewViewer(s.stdout, hunt.ViewOptions{JSON: s.json, Events: show == showEvents, Style: styleFor(s.stdout)})
 	if show != showNothing {
 		single.Begin = viewer.Begin
 	}
@@ -138,17 +137,17 @@ func (s *coreSubject) execute(ctx context.Context, single *campaign.Single, show
 
 // A coreRun is a finished run of the core.
 type coreRun struct {
-	single *campaign.Single
-	out    *campaign.SingleOutcome
+	single *hunt.Single
+	out    *hunt.SingleOutcome
 }
 
-func (r *coreRun) outcome() *campaign.SingleOutcome { return r.out }
+func (r *coreRun) outcome() *hunt.SingleOutcome { return r.out }
 
 func (r *coreRun) violates() bool { return r.out.Result.Failure != nil && r.out.Result.Tape != nil }
 
 // writeReport includes the result of simrun fate if the run's directory has one.
 func (r *coreRun) writeReport(w io.Writer) error {
-	if kept := fateline.Kept(r.single); kept != nil && r.out.Repeated() {
+	if kept := hunt.KeptFate(r.single); kept != nil && r.out.Repeated() {
 		r.out.Fate = kept.Shown()
 	}
 	return r.single.Explain(w, r.out)
@@ -169,13 +168,13 @@ func (r *coreRun) shrink(ctx context.Context, attempts int, progress func(made i
 	before := r.out.Result
 	after := shrink.Run(ctx, before, o)
 
-	small := &smallRun{Outcome: campaign.OutcomeOf(after, ""), bulk: shrink.Bulk(after)}
+	small := &smallRun{Outcome: hunt.OutcomeOf(after, ""), bulk: shrink.Bulk(after)}
 	small.size = fmt.Sprintf("%s (was %d), %d steps (was %d), %.1f s (was %.1f)", shrink.SizeText(after), before.Tape.Faults(),
 		after.Steps, before.Steps, float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9)
 	small.save = func(ctx context.Context, dir string) {
 		again := o.Again(after)
 		again.Stop = func() bool { return ctx.Err() != nil }
-		campaign.WriteArtifacts(small.Outcome, again, dir)
+		hunt.WriteArtifacts(small.Outcome, again, dir)
 	}
 	return small
 }
@@ -199,7 +198,7 @@ func readScenario(name string) (*sim.Scenario, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	// The decisions of a run with the user's own code would run the key-value store instead, and pass.
-	if r, err := campaign.ReadRepro(filepath.Dir(name)); s.Decisions != nil && err == nil && r.Repeat != "" &&
+	if r, err := hunt.ReadRepro(filepath.Dir(name)); s.Decisions != nil && err == nil && r.Repeat != "" &&
 		filepath.Base(name) == "scenario.json" {
 		return nil, fmt.Errorf("%s belongs to a run with code that simrun does not have; replay it with\n  %s", name, r.Repeat)
 	}

@@ -32,7 +32,7 @@ exit code is 1 if the runs differ.`,
 			var events [2]io.Reader
 			for i, name := range args {
 				if !strings.HasSuffix(name, ".jsonl") {
-					s, err := campaign.ParseTarget(name)
+					s, err := hunt.ParseTarget(name)
 					if err != nil {
 						return err
 					}
@@ -48,7 +48,7 @@ exit code is 1 if the runs differ.`,
 				defer f.Close()
 				events[i] = f
 			}
-			divergence, err := campaign.Diff(events[0], events[1])
+			divergence, err := hunt.Diff(events[0], events[1])
 			if err != nil {
 				return err
 			}
@@ -66,14 +66,14 @@ type diffLine struct {
 	Exit   int    `json:"exit_code"`
 }
 
-func (p *program) printDivergence(at *campaign.Parting, names []string) error {
+func (p *program) printDivergence(at *hunt.Parting, names []string) error {
 	line := diffLine{Type: "diff", Same: at == nil}
 	if at != nil {
 		p.code = differs
 		line.Events, line.Exit = at.Same, p.code
 	}
 	if p.json {
-		return cli.Internal(campaign.WriteLine(p.stdout, line))
+		return cli.Internal(hunt.WriteLine(p.stdout, line))
 	}
 	if at == nil {
 		_, err := fmt.Fprintln(p.stdout, "the runs are the same")
@@ -82,7 +82,7 @@ func (p *program) printDivergence(at *campaign.Parting, names []string) error {
 	text := fmt.Sprintf("the first %d events are the same, ending with:\n", at.Same)
 	show := func(lines []string) {
 		for _, l := range lines {
-			text += "  " + campaign.EventText(l) + "\n"
+			text += "  " + hunt.EventText(l) + "\n"
 		}
 	}
 	show(at.Before)

@@ -123,7 +123,7 @@ func (p *program) listScopes(scopes []explore.Scope, starts bool) error {
 			return err
 		}
 		if p.json {
-			err = campaign.WriteLine(p.stdout, d)
+			err = hunt.WriteLine(p.stdout, d)
 		} else {
 			_, err = io.WriteString(p.stdout, d.Text(starts))
 		}
@@ -240,7 +240,7 @@ func (o *exploreOutput) violated() bool {
 func (o *exploreOutput) result(r *explore.Result) {
 	o.results = append(o.results, r)
 	if o.json {
-		o.note(campaign.WriteLine(o.stdout, r))
+		o.note(hunt.WriteLine(o.stdout, r))
 		return
 	}
 	var b strings.Builder
@@ -252,8 +252,8 @@ func (o *exploreOutput) result(r *explore.Result) {
 		b.WriteString("\n" + r.Counterexample.Text())
 	}
 	if r.File != "" {
-		file := campaign.ShellQuote(r.File)
-		fmt.Fprintf(&b, "\n  repeat    %sexplore --from %s --terms 0\n  keep      cp %s core/testdata\n", campaign.SimrunCommand(), file, file)
+		file := hunt.ShellQuote(r.File)
+		fmt.Fprintf(&b, "\n  repeat    %sexplore --from %s --terms 0\n  keep      cp %s core/testdata\n", hunt.SimrunCommand(), file, file)
 	}
 	_, err := io.WriteString(o.stdout, b.String())
 	o.note(err)
@@ -265,11 +265,11 @@ func (o *exploreOutput) summary(scopes []string) error {
 	case explore.Violated:
 		s.ExitCode = sim.Safety.ExitCode()
 	case explore.Incomplete:
-		s.ExitCode = campaign.ExitInterrupted
+		s.ExitCode = hunt.ExitInterrupted
 	}
 	o.code = s.ExitCode
 	if o.json {
-		o.note(campaign.WriteLine(o.stdout, s))
+		o.note(hunt.WriteLine(o.stdout, s))
 	} else {
 		_, err := io.WriteString(o.stdout, "\n"+s.Text())
 		o.note(err)

@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/fate"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt/fateline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -50,13 +49,13 @@ func (c *coreSubject) findFate(ctx context.Context, target string) error {
 	if err != nil {
 		return onlyBuiltIn(err)
 	}
-	out, kept := r.out, fateline.Kept(s)
+	out, kept := r.out, hunt.KeptFate(s)
 	if out.Result.Tape == nil || (out.Result.Failure == nil && (kept == nil || out.Loose)) {
 		return notFailing(out, target)
 	}
 
 	line := newStatusLine(c.stderr, c.json)
-	o := fate.Options{Run: fateline.RunOf(s, out), Progress: func(places int) {
+	o := fate.Options{Run: hunt.RunOf(s, out), Progress: func(places int) {
 		if line.on {
 			line.show(fmt.Sprintf("%d branch points tried", places))
 		}
@@ -71,18 +70,18 @@ func (c *coreSubject) findFate(ctx context.Context, target string) error {
 	line.clear()
 	switch {
 	case found != nil:
-		return c.printFate(r, fateline.Of(out.Result, found))
+		return c.printFate(r, hunt.FateOf(out.Result, found))
 	case fix != nil:
 		return cli.Internal(c.printFix(fix))
 	}
-	c.code = campaign.ExitInterrupted
+	c.code = hunt.ExitInterrupted
 	_, err = fmt.Fprintln(c.stderr, "simrun: interrupted before anything was found")
 	return cli.Internal(err)
 }
 
 // printFate prints the result of an analysis. If the run was replayed exactly, it also saves the result in the run's
 // directory.
-func (p *program) printFate(r *coreRun, l *fateline.Line) error {
+func (p *program) printFate(r *coreRun, l *hunt.FateLine) error {
 	s, failed := r.single, r.out
 	var text strings.Builder
 	text.WriteString(l.Text())
@@ -92,13 +91,13 @@ func (p *program) printFate(r *coreRun, l *fateline.Line) error {
 	var notKept error // The analysis is slow, so print its result even if it cannot be saved.
 	if s.Repro != nil && s.Folder != "" && failed.Repeated() {
 		l.TraceHash = s.Repro.TraceHash
-		page := filepath.Join(s.Folder, campaign.ReportName)
+		page := filepath.Join(s.Folder, hunt.ReportName)
 		if notKept = errors.Join(l.Write(s.Folder), writePage(r, page)); notKept == nil {
 			fmt.Fprintf(&text, "  added to %s\n", page)
 		}
 	}
 	if p.json {
-		return cli.Internal(errors.Join(campaign.WriteLine(p.stdout, l), notKept))
+		return cli.Internal(errors.Join(hunt.WriteLine(p.stdout, l), notKept))
 	}
 	return cli.Internal(errors.Join(p.print(text.String()), notKept))
 }
@@ -108,10 +107,10 @@ func (p *program) printFix(f *fate.Fix) error {
 		p.code = sim.Safety.ExitCode()
 	}
 	if p.json {
-		return campaign.WriteLine(p.stdout, struct {
+		return hunt.WriteLine(p.stdout, struct {
 			Type string `json:"type"`
 			*fate.Fix
 		}{"fix", f})
 	}
-	return p.print(fateline.FixText(f))
+	return p.print(hunt.FixText(f))
 }

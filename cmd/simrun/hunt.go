@@ -56,14 +56,14 @@ environment. simrun merge combines the results of all shards.`,
 	f.DurationVar(&o.For, "for", 0, "start new seeds for this `duration`, such as 90s or 10m")
 	f.IntVar(&o.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
 	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
-	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
+	f.IntVar(&o.FailuresMax, "failures", hunt.FailuresMax, "stop after this `number` of failing seeds")
 	shardFlag(cmd, &shard)
 	c.shrinkFlag(cmd)
 	return cmd
 }
 
 // checkHuntFlags rejects an explicit zero value, which the options would read as "use the default".
-func checkHuntFlags(cmd *cobra.Command, o *campaign.Options, shard string) error {
+func checkHuntFlags(cmd *cobra.Command, o *hunt.Options, shard string) error {
 	switch {
 	case cmd.Flags().Changed("for") && o.For == 0:
 		return errors.New("--for 0s: no seed would be run")
@@ -76,8 +76,8 @@ func checkHuntFlags(cmd *cobra.Command, o *campaign.Options, shard string) error
 }
 
 // search runs a hunt, shrinks its failures, and prints the results.
-func (c *commands) search(ctx context.Context, o campaign.Options) error {
-	if err := cmp.Or(o.Check(), campaign.CheckDir(o.Dir)); err != nil { // Fail now, not after a long build.
+func (c *commands) search(ctx context.Context, o hunt.Options) error {
+	if err := cmp.Or(o.Check(), hunt.CheckDir(o.Dir)); err != nil { // Fail now, not after a long build.
 		return err
 	}
 	if err := c.subject.prepareHunt(ctx, &o); err != nil {
@@ -89,13 +89,13 @@ func (c *commands) search(ctx context.Context, o campaign.Options) error {
 	style := styleFor(c.stdout)
 	var broken error // the first error from writing to stdout
 	shown := map[string]bool{}
-	o.Each = func(out *campaign.Outcome) {
+	o.Each = func(out *hunt.Outcome) {
 		if broken != nil {
 			return
 		}
 		line.clear()
 		if c.json {
-			broken = campaign.WriteLine(c.stdout, out.Line())
+			broken = hunt.WriteLine(c.stdout, out.Line())
 		} else if kind := out.Fingerprint(); out.Failed() && shown[kind] {
 			_, broken = io.WriteString(c.stdout, out.BriefText(style))
 		} else if out.Failed() {
@@ -103,20 +103,20 @@ func (c *commands) search(ctx context.Context, o campaign.Options) error {
 			broken = out.WriteText(c.stdout, style)
 		}
 	}
-	o.Found = func(out *campaign.Outcome) {
+	o.Found = func(out *hunt.Outcome) {
 		if !c.json {
 			line.clear()
 			fmt.Fprintf(c.stderr, "simrun: seed %d violates %s; saving the run\n", out.Seed, out.Property())
 		}
 	}
-	o.Progress = func(s *campaign.Summary) {
+	o.Progress = func(s *hunt.Summary) {
 		line.progress(func() string { return s.ProgressText(styleFor(c.stderr)) })
 	}
 	if !line.on && !c.json {
 		fmt.Fprintf(c.stderr, "simrun: %s\n", o.String())
 	}
 	o.GoesOn = c.resuming
-	s, err := campaign.Run(ctx, o)
+	s, err := hunt.Run(ctx, o)
 	line.clear()
 	if err != nil {
 		return err // Nothing was run, so this is a usage error.
@@ -134,7 +134,7 @@ func (c *commands) search(ctx context.Context, o campaign.Options) error {
 }
 
 // printSummary prints the summary of a hunt or a merge, and sets the exit code.
-func (p *program) printSummary(s *campaign.Summary) error {
+func (p *program) printSummary(s *hunt.Summary) error {
 	if s.Executor != "" {
 		annotatePlans(s)
 	}
@@ -143,12 +143,12 @@ func (p *program) printSummary(s *campaign.Summary) error {
 	style := styleFor(p.stdout)
 	switch {
 	case p.json && s.Executor != "":
-		return campaign.WriteLine(p.stdout, plansLineOf(s))
+		return hunt.WriteLine(p.stdout, plansLineOf(s))
 	case p.json:
 		if text := exercised.SkippedByAll(s.Reached, s.Seeds); text != "" {
 			fmt.Fprintf(p.stderr, "simrun: %s\n", text)
 		}
-		return campaign.WriteLine(p.stdout, s.Line())
+		return hunt.WriteLine(p.stdout, s.Line())
 	case !p.marks:
 		return s.WriteBrief(p.stdout, style)
 	case s.Executor != "":

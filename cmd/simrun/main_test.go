@@ -56,8 +56,8 @@ func TestScripts(t *testing.T) {
 func usage(ts *testscript.TestScript, _ bool, args []string) {
 	err := ts.Exec("simrun", args...)
 	var exit *exec.ExitError
-	if !errors.As(err, &exit) || exit.ExitCode() != campaign.ExitUsage {
-		ts.Fatalf("simrun %v ended with %v, want exit code %d", args, err, campaign.ExitUsage)
+	if !errors.As(err, &exit) || exit.ExitCode() != hunt.ExitUsage {
+		ts.Fatalf("simrun %v ended with %v, want exit code %d", args, err, hunt.ExitUsage)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestInterrupt(t *testing.T) {
 	if err := cmd.Wait(); !errors.As(err, &exit) || exit.ExitCode() != 130 {
 		t.Errorf("ended with %v, want exit code 130", err)
 	}
-	var s campaign.SummaryLine
+	var s hunt.SummaryLine
 	if err := json.Unmarshal(last, &s); err != nil {
 		t.Fatal(err)
 	}

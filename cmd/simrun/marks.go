@@ -24,15 +24,15 @@ each one, and ends with these estimates of what the hunt has covered:
 		Example: `  simrun marks
   simrun marks two-leaders ack-overwritten`,
 		RunE: func(_ *cobra.Command, names []string) error {
-			lines, err := campaign.Marks(names...)
+			lines, err := hunt.Marks(names...)
 			if err != nil {
 				return err
 			}
 			if !p.json {
-				return cli.Internal(campaign.WriteMarkLines(p.stdout, lines))
+				return cli.Internal(hunt.WriteMarkLines(p.stdout, lines))
 			}
 			for i := range lines {
-				if err := campaign.WriteLine(p.stdout, &lines[i]); err != nil {
+				if err := hunt.WriteLine(p.stdout, &lines[i]); err != nil {
 					return cli.Internal(err)
 				}
 			}

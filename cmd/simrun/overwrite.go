@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
@@ -14,7 +14,7 @@ import (
 var reportFooter = regexp.MustCompile(`<p>Made by [^<]* Trace hash [0-9a-f]{16}\.</p>`)
 
 func checkReportFile(name string) error {
-	return output.CheckFile(name, "a simrun report", reportFooter.Match)
+	return cli.CheckOutputFile(name, "a simrun report", reportFooter.Match)
 }
 
 // checkShrinkDir returns an error unless the result of shrinking the run in the directory input may be written to dir.
@@ -27,11 +27,11 @@ func checkShrinkDir(dir, input string) error {
 	if inputInfo, err := os.Stat(input); err == nil && os.SameFile(dirInfo, inputInfo) {
 		return fmt.Errorf("refusing to overwrite %s, which holds the run to shrink; choose another --out", dir)
 	}
-	if err := output.CheckRunDir(dir); err != nil {
+	if err := cli.CheckRunDir(dir); err != nil {
 		return fmt.Errorf("%w; choose another --out", err)
 	}
 	// An interrupted write leaves no origin, so the default name identifies a result too.
-	if _, shrunk := campaign.ReadOrigin(dir); shrunk || filepath.Base(dir) == campaign.SmallName {
+	if _, shrunk := hunt.ReadOrigin(dir); shrunk || filepath.Base(dir) == hunt.SmallName {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, "repro.json")); err == nil {

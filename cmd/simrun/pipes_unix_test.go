@@ -24,7 +24,7 @@ func TestNamedPipeIsOpenedOnce(t *testing.T) {
 
 			var out strings.Builder
 			code := run([]string{command, pipe}, &out, &out)
-			if code != campaign.ExitUsage || !strings.Contains(out.String(), "only a repro.json can come from a pipe") {
+			if code != hunt.ExitUsage || !strings.Contains(out.String(), "only a repro.json can come from a pipe") {
 				t.Errorf("%s of %q: exit code %d, with %q", command, text, code, &out)
 			}
 		}

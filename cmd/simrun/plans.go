@@ -127,14 +127,14 @@ func (s *planSubject) close() {
 	_ = os.RemoveAll(s.tmp) // it is a temporary directory, or ""
 }
 
-func (s *planSubject) prepareHunt(ctx context.Context, o *campaign.Options) error {
+func (s *planSubject) prepareHunt(ctx context.Context, o *hunt.Options) error {
 	if err := s.build(ctx); err != nil {
 		return err
 	}
 
 	saved := map[string]bool{} // the kinds of failure whose machines' files are saved
 	o.Executor = s.runner.Identity
-	o.Execute = func(running context.Context, seed uint64) *campaign.Outcome {
+	o.Execute = func(running context.Context, seed uint64) *hunt.Outcome {
 		run, err := s.runner.RunContext(running, s.simulation.draw(seed))
 		if err != nil {
 			return nil
@@ -188,9 +188,9 @@ func (s *planSubject) replay(ctx context.Context, target string, show detail) (f
 	out := r.out
 	out.Recorded = record.Recorded()
 	out.Folder = planDir(target)
-	out.Command = campaign.ReplayCommand("", target) // A plan's file may have any name.
+	out.Command = hunt.ReplayCommand("", target) // A plan's file may have any name.
 	if record.Hash != "" && !out.Repeated() && !out.Failed() {
-		out.ExitCode = campaign.ExitDrift
+		out.ExitCode = hunt.ExitDrift
 	}
 	return r, nil
 }
@@ -223,16 +223,16 @@ func (s *planSubject) execute(ctx context.Context, p engine.Plan, show detail) (
 type planRun struct {
 	subject *planSubject
 	run     *runner.Run
-	out     *campaign.SingleOutcome
+	out     *hunt.SingleOutcome
 }
 
 func (s *planSubject) finished(run *runner.Run) *planRun {
-	out := &campaign.SingleOutcome{Outcome: run.Outcome(), Inconclusive: run.Inconclusive != ""}
+	out := &hunt.SingleOutcome{Outcome: run.Outcome(), Inconclusive: run.Inconclusive != ""}
 	out.Command = s.simulation.runCommand(out.Seed)
 	return &planRun{s, run, out}
 }
 
-func (r *planRun) outcome() *campaign.SingleOutcome { return r.out }
+func (r *planRun) outcome() *hunt.SingleOutcome { return r.out }
 
 func (r *planRun) violates() bool { return r.run.Property != "" && r.run.Property != engine.ValidTest }
 

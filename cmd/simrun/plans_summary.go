@@ -19,7 +19,7 @@ import (
 
 // plansLine is the last line of a hunt of plans with --json.
 type plansLine struct {
-	campaign.HuntLine
+	hunt.HuntLine
 	Exact          bool              `json:"exact"`
 	MarkSeeds      map[string]uint64 `json:"mark_seeds"`
 	Uncrossed      []string          `json:"limits_never_crossed,omitempty"`
@@ -31,7 +31,7 @@ type plansLine struct {
 	Unseen         []string          `json:"never_exercised,omitempty"`
 }
 
-func plansLineOf(s *campaign.Summary) plansLine {
+func plansLineOf(s *hunt.Summary) plansLine {
 	paths, limits := planMarks(s)
 	l := plansLine{
 		HuntLine: s.HuntLine(), Exact: !strings.HasPrefix(s.Executor, runner.InexactPrefix),
@@ -46,14 +46,14 @@ func plansLineOf(s *campaign.Summary) plansLine {
 }
 
 // annotatePlans adds to the summary of a hunt of plans what its seeds have covered, and what they have not checked.
-func annotatePlans(s *campaign.Summary) {
+func annotatePlans(s *hunt.Summary) {
 	if runner.ProvesNothing(s) {
 		s.Doubt = "none has checked the program"
 	} else if missed := runner.Missed(s); len(missed) > 0 {
 		s.Doubt = "none has failed, but " + progtest.ExplainMiss(missed[0])
 	}
 
-	note := func(title, text string) { s.Notes = append(s.Notes, campaign.Section{Title: title, Text: text}) }
+	note := func(title, text string) { s.Notes = append(s.Notes, hunt.Section{Title: title, Text: text}) }
 	seeds := func(n uint64) string { return humanize.Comma(int64(n)) + " seeds" }
 	what, _, _ := strings.Cut(s.Executor, " with digest ")
 	note("subject", what)
@@ -77,7 +77,7 @@ func annotatePlans(s *campaign.Summary) {
 }
 
 // planMarksText says how many seeds have reached each mark.
-func planMarksText(s *campaign.Summary) string {
+func planMarksText(s *hunt.Summary) string {
 	var b strings.Builder
 	paths, limits := planMarks(s)
 	for _, m := range paths {
@@ -90,7 +90,7 @@ func planMarksText(s *campaign.Summary) string {
 }
 
 // planMarks returns the marks of a hunt's simulation: the server's error paths and limits. A user's program has none.
-func planMarks(s *campaign.Summary) (paths, limits []runner.Mark) {
+func planMarks(s *hunt.Summary) (paths, limits []runner.Mark) {
 	if strings.HasPrefix(s.Executor, progtest.IdentityPrefix) {
 		return nil, nil
 	}
@@ -98,7 +98,7 @@ func planMarks(s *campaign.Summary) (paths, limits []runner.Mark) {
 }
 
 // unreached returns the names of the marks that no seed has reached.
-func unreached(s *campaign.Summary, marks []runner.Mark) (names []string) {
+func unreached(s *hunt.Summary, marks []runner.Mark) (names []string) {
 	for _, m := range marks {
 		if s.Reached[m.Name] == 0 {
 			names = append(names, m.Name)

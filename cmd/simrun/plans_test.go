@@ -51,7 +51,7 @@ func TestDirectoryOfAPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := []string{"plan.json", "timeline.txt", "report.html"}
-	for _, want := range append(files, "the evidence", "simrun replay "+campaign.ShellQuote(dir), r.StepLines()[0]) {
+	for _, want := range append(files, "the evidence", "simrun replay "+hunt.ShellQuote(dir), r.StepLines()[0]) {
 		if !strings.Contains(string(summary), want) {
 			t.Errorf("the summary lacks %q:\n%s", want, summary)
 		}
@@ -70,7 +70,7 @@ func TestManualNamesTheFieldsOfHunts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []reflect.Type{
-		reflect.TypeFor[campaign.SeedLine](), reflect.TypeFor[campaign.SummaryLine](), reflect.TypeFor[plansLine](),
+		reflect.TypeFor[hunt.SeedLine](), reflect.TypeFor[hunt.SummaryLine](), reflect.TypeFor[plansLine](),
 	} {
 		for _, field := range reflect.VisibleFields(line) {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 )
 
@@ -33,7 +32,7 @@ machines' logs.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if name != "" { // Fail now, not after a long build.
-				if err := campaign.CheckDir(filepath.Dir(name)); err != nil {
+				if err := hunt.CheckDir(filepath.Dir(name)); err != nil {
 					return err
 				}
 			}
@@ -58,9 +57,9 @@ func (c *commands) explain(ctx context.Context, target, name string) error {
 	switch {
 	case name != "":
 	case out.Recorded != nil:
-		name = filepath.Join(out.Folder, campaign.ReportName)
+		name = filepath.Join(out.Folder, hunt.ReportName)
 	default:
-		name = filepath.Join(outDir, campaign.SeedFolder(out.Seed)+".html")
+		name = filepath.Join(outDir, hunt.SeedFolder(out.Seed)+".html")
 	}
 	if err := writePage(r, name); err != nil {
 		return err
@@ -79,13 +78,13 @@ func writePage(r finishedRun, name string) error {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file: choose another name for the page", name)
 	}
-	if err := campaign.CheckDir(filepath.Dir(name)); err != nil {
+	if err := hunt.CheckDir(filepath.Dir(name)); err != nil {
 		return err
 	}
 	if err := checkReportFile(name); err != nil {
 		return err
 	}
-	if err := output.Replace(name, r.writeReport); err != nil {
+	if err := cli.ReplaceFile(name, r.writeReport); err != nil {
 		return cli.Internal(fmt.Errorf("%s was not written: %w", name, err))
 	}
 	return nil

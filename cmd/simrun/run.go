@@ -19,7 +19,7 @@ func (c *commands) runCommand() *cobra.Command {
 under --out.`,
 		Args: seedArgument,
 		RunE: func(*cobra.Command, []string) error {
-			if err := campaign.CheckDir(dir); err != nil {
+			if err := hunt.CheckDir(dir); err != nil {
 				return err
 			}
 			return c.runSeed(dir)

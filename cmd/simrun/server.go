@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
@@ -93,7 +92,7 @@ func (s *serverSimulation) load(name string) (engine.Plan, runner.Record, error)
 func (s *serverSimulation) folder(seed uint64) string { return fmt.Sprint("server-seed-", seed) }
 
 func (s *serverSimulation) runCommand(seed uint64) string {
-	return fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", seed, s.only.Flag())
+	return fmt.Sprint(cli.Program("simrun"), " server run --seed ", seed, s.only.Flag())
 }
 
 func (s *serverSimulation) note(*runner.Run) {}

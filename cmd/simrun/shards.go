@@ -18,7 +18,7 @@ func shardFlag(cmd *cobra.Command, shard *string) {
 }
 
 // resuming reports that a shard continues from its checkpoint.
-func (p *program) resuming(s *campaign.Summary) {
+func (p *program) resuming(s *hunt.Summary) {
 	if s.Seeds == s.Wanted {
 		fmt.Fprintf(p.stderr, "simrun: all %d seeds were run before\n", s.Seeds)
 		return
@@ -27,18 +27,18 @@ func (p *program) resuming(s *campaign.Summary) {
 }
 
 // shardOf returns the shard that --shard selects or, without that flag, the environment. It logs its choice.
-func (p *program) shardOf(flag string) (campaign.Shard, error) {
+func (p *program) shardOf(flag string) (hunt.Shard, error) {
 	switch flag {
 	case "none":
-		return campaign.Shard{}, nil
+		return hunt.Shard{}, nil
 	case "":
-		s, source, err := campaign.ShardFromEnvironment(os.Getenv)
+		s, source, err := hunt.ShardFromEnvironment(os.Getenv)
 		if err == nil && s.Of > 0 {
 			fmt.Fprintf(p.stderr, "simrun: shard %v, from %s\n", s, source)
 		}
 		return s, err
 	}
-	s, err := campaign.ParseShard(flag)
+	s, err := hunt.ParseShard(flag)
 	if err == nil {
 		fmt.Fprintf(p.stderr, "simrun: shard %v, from --shard\n", s)
 	}
@@ -70,10 +70,10 @@ merge shards from different hunts, or from builds that may differ.`,
 			if err := c.checkShrinkFlag(); err != nil {
 				return err
 			}
-			s, err := campaign.Merge(dirs...)
-			if errors.Is(err, campaign.ErrDifferentRuns) {
+			s, err := hunt.Merge(dirs...)
+			if errors.Is(err, hunt.ErrDifferentRuns) {
 				fmt.Fprintf(c.stderr, "simrun: %v\n", err)
-				c.code = campaign.ExitNondeterminism
+				c.code = hunt.ExitNondeterminism
 				return nil
 			}
 			if err != nil {
@@ -81,7 +81,7 @@ merge shards from different hunts, or from builds that may differ.`,
 			}
 			if c.json {
 				for _, o := range s.Failed {
-					if err := campaign.WriteLine(c.stdout, o.Line()); err != nil {
+					if err := hunt.WriteLine(c.stdout, o.Line()); err != nil {
 						return cli.Internal(err)
 					}
 				}

@@ -20,7 +20,7 @@ const huntShrinkKinds = 3
 
 // A smallRun is the result of shrinking a run.
 type smallRun struct {
-	*campaign.Outcome
+	*hunt.Outcome
 	size string // one line that compares its size with the original
 	bulk uint64 // see finishedRun
 	// save writes its directory. If ctx is done, it writes only what takes no more than a moment.
@@ -48,7 +48,7 @@ The exit code is that of the failure, also after Ctrl-C.`,
 			if attempts < 1 {
 				return fmt.Errorf("--runs %d: must be at least 1", attempts)
 			}
-			if err := campaign.CheckDir(dir); err != nil {
+			if err := hunt.CheckDir(dir); err != nil {
 				return err
 			}
 			return c.do(func(ctx context.Context) error { return c.shrinkTarget(ctx, args[0], dir, attempts) })
@@ -76,9 +76,9 @@ func (c *commands) shrinkTarget(ctx context.Context, target, dir string, attempt
 	}
 
 	if dir == "" {
-		dir = filepath.Join(cmp.Or(out.Folder, filepath.Join(outDir, campaign.SeedFolder(out.Seed))), campaign.SmallName)
+		dir = filepath.Join(cmp.Or(out.Folder, filepath.Join(outDir, hunt.SeedFolder(out.Seed))), hunt.SmallName)
 	}
-	if err := cmp.Or(campaign.CheckDir(dir), failed.checkSmallDir(dir)); err != nil { // Fail now, not after thousands of runs.
+	if err := cmp.Or(hunt.CheckDir(dir), failed.checkSmallDir(dir)); err != nil { // Fail now, not after thousands of runs.
 		return err
 	}
 	limitMemory(0)
@@ -86,7 +86,7 @@ func (c *commands) shrinkTarget(ctx context.Context, target, dir string, attempt
 
 	c.code = small.ExitCode
 	if c.json {
-		return cli.Internal(campaign.WriteLine(c.stdout, small.line("run")))
+		return cli.Internal(hunt.WriteLine(c.stdout, small.line("run")))
 	}
 	return cli.Internal(errors.Join(c.print(small.storyText(out.Seed)+"\n"), small.WriteText(c.stdout, styleFor(c.stdout))))
 }
@@ -107,7 +107,7 @@ func (c *commands) shrinkRun(ctx context.Context, failed finishedRun, dir string
 
 	saving, cancel := withGrace(ctx, saveGrace)
 	defer cancel()
-	from := campaign.Origin{TraceHash: failed.outcome().Line().TraceHash, Attempts: attempts}
+	from := hunt.Origin{TraceHash: failed.outcome().Line().TraceHash, Attempts: attempts}
 	if limited.Err() != nil {
 		small.interrupted = ctx.Err() != nil
 		why := "out of time"
@@ -117,7 +117,7 @@ func (c *commands) shrinkRun(ctx context.Context, failed finishedRun, dir string
 		stopped := fmt.Sprintf("; %s after %d attempts; more attempts may shrink it further", why, made)
 
 		// A shrink that was cut short must not replace a better result.
-		kept := c.keptSmall(saving, dir, campaign.Origin{TraceHash: from.TraceHash})
+		kept := c.keptSmall(saving, dir, hunt.Origin{TraceHash: from.TraceHash})
 		if kept != nil && kept.bulk() <= small.bulk {
 			return &smallRun{Outcome: kept.outcome().Outcome, size: "as before" + stopped, interrupted: small.interrupted}
 		}
@@ -131,8 +131,8 @@ func (c *commands) shrinkRun(ctx context.Context, failed finishedRun, dir string
 
 // keptSmall returns the shrunk run in dir. It returns nil unless that run was derived from the wanted one, with at least
 // as many attempts, and still fails.
-func (c *commands) keptSmall(ctx context.Context, dir string, want campaign.Origin) finishedRun {
-	from, ok := campaign.ReadOrigin(dir)
+func (c *commands) keptSmall(ctx context.Context, dir string, want hunt.Origin) finishedRun {
+	from, ok := hunt.ReadOrigin(dir)
 	if !ok || from.TraceHash != want.TraceHash || from.Attempts < want.Attempts {
 		return nil
 	}
@@ -162,7 +162,7 @@ func (c *commands) checkShrinkFlag() error {
 }
 
 // shrinkFailures shrinks one run of each kind of failure. It skips runs that cannot be replayed.
-func (c *commands) shrinkFailures(ctx context.Context, s *campaign.Summary) error {
+func (c *commands) shrinkFailures(ctx context.Context, s *hunt.Summary) error {
 	if c.attempts == 0 {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (c *commands) shrinkFailures(ctx context.Context, s *campaign.Summary) erro
 		done[kind] = true
 		if len(done) > huntShrinkKinds || ctx.Err() != nil {
 			fmt.Fprintf(c.stderr, "simrun: seed %d was not shrunk; to shrink it: %sshrink %s\n",
-				failed.Seed, campaign.SimrunCommand(), campaign.ShellQuote(failed.Folder))
+				failed.Seed, hunt.SimrunCommand(), hunt.ShellQuote(failed.Folder))
 			continue
 		}
 
@@ -192,9 +192,9 @@ func (c *commands) shrinkFailures(ctx context.Context, s *campaign.Summary) erro
 }
 
 // smallOf shrinks a failure that a hunt found. It reuses an earlier result that had at least as many attempts.
-func (c *commands) smallOf(ctx context.Context, failed *campaign.Outcome) (*smallRun, error) {
-	dir := filepath.Join(failed.Folder, campaign.SmallName)
-	kept := c.keptSmall(ctx, dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: c.attempts})
+func (c *commands) smallOf(ctx context.Context, failed *hunt.Outcome) (*smallRun, error) {
+	dir := filepath.Join(failed.Folder, hunt.SmallName)
+	kept := c.keptSmall(ctx, dir, hunt.Origin{TraceHash: failed.Line().TraceHash, Attempts: c.attempts})
 	if kept != nil {
 		return &smallRun{Outcome: kept.outcome().Outcome, size: "as before; simrun shrink shrinks it again"}, nil
 	}
@@ -215,7 +215,7 @@ func (c *commands) smallOf(ctx context.Context, failed *campaign.Outcome) (*smal
 // printSmall prints the result of shrinking a seed of a hunt, which has already shown the failure in full.
 func (p *program) printSmall(seed uint64, small *smallRun) error {
 	if p.json {
-		return campaign.WriteLine(p.stdout, small.line("smaller"))
+		return hunt.WriteLine(p.stdout, small.line("smaller"))
 	}
 	lines := []string{small.storyText(seed)}
 	if f := small.Failure; f != nil {
@@ -239,7 +239,7 @@ func (s *smallRun) storyText(seed uint64) string {
 }
 
 // line returns the run as a line of --json with the given type.
-func (s *smallRun) line(kind string) campaign.SeedLine {
+func (s *smallRun) line(kind string) hunt.SeedLine {
 	l := s.Line()
 	l.Type = kind
 	l.Interrupted = s.interrupted

@@ -40,21 +40,21 @@ func write(t *testing.T, name, text string) string {
 func TestSmallRunStays(t *testing.T) {
 	testsize.Slow(t)
 	dir := t.TempDir()
-	hunt := func(what, scenario, attempts string, stays bool) {
+	huntOnce := func(what, scenario, attempts string, stays bool) {
 		t.Helper()
 		said := fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), scenario), "--out", dir, "--shrink", attempts)
 		if strings.Contains(said, "shrunk: as before") != stays {
 			t.Errorf("%s: want that it stays: %t\n%s", what, stays, said)
 		}
 	}
-	hunt("none is there", hopeless, "5", false)
-	hunt("fewer attempts", hopeless, "4", true)
-	hunt("more attempts", hopeless, "6", false)
-	if err := os.Remove(filepath.Join(dir, "seed-1", campaign.SmallName, "origin.json")); err != nil {
+	huntOnce("none is there", hopeless, "5", false)
+	huntOnce("fewer attempts", hopeless, "4", true)
+	huntOnce("more attempts", hopeless, "6", false)
+	if err := os.Remove(filepath.Join(dir, "seed-1", hunt.SmallName, "origin.json")); err != nil {
 		t.Fatal(err)
 	}
-	hunt("its writer was killed", hopeless, "6", false)
-	hunt("another run of the seed", strings.Replace(hopeless, "3", "4", 1), "6", false)
+	huntOnce("its writer was killed", hopeless, "6", false)
+	huntOnce("another run of the seed", strings.Replace(hopeless, "3", "4", 1), "6", false)
 }
 
 func TestInterruptionKeepsTheSmallerRun(t *testing.T) {
@@ -62,7 +62,7 @@ func TestInterruptionKeepsTheSmallerRun(t *testing.T) {
 	dir := t.TempDir()
 	fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir, "--shrink", "20")
 	folder := filepath.Join(dir, "seed-1")
-	small := filepath.Join(folder, campaign.SmallName)
+	small := filepath.Join(folder, hunt.SmallName)
 	c := newCoreCommands(&program{stdout: io.Discard, stderr: io.Discard})
 	before := c.failsAgain(t.Context(), small).outcome()
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -96,7 +96,7 @@ func TestEditedRunThatPasses(t *testing.T) {
 	write(t, name, strings.Replace(string(text), `"bytes_per_second": 10,`, `"bytes_per_second": 10000000,`, 1))
 	for _, command := range []string{"shrink", "fate", "report"} {
 		var said strings.Builder
-		if code := run([]string{command, filepath.Dir(name)}, &said, &said); code != campaign.ExitUsage || !strings.Contains(said.String(), "does not fail") {
+		if code := run([]string{command, filepath.Dir(name)}, &said, &said); code != hunt.ExitUsage || !strings.Contains(said.String(), "does not fail") {
 			t.Errorf("%s: exit code %d\n%s", command, code, said.String())
 		}
 	}

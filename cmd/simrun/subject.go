@@ -20,7 +20,7 @@ import (
 // A subject is what simrun simulates. Its methods return ctx.Err() if they are interrupted.
 type subject interface {
 	// prepareHunt sets the options that make a hunt run this subject.
-	prepareHunt(ctx context.Context, o *campaign.Options) error
+	prepareHunt(ctx context.Context, o *hunt.Options) error
 	// runSeed runs a seed. If that fails, it gets a directory below dir, unless dir is empty.
 	runSeed(ctx context.Context, seed uint64, dir string, show detail) (finishedRun, error)
 	// replay repeats the run that a command-line argument names. It writes no files.
@@ -32,7 +32,7 @@ type subject interface {
 
 // A finishedRun is a run that a subject has made.
 type finishedRun interface {
-	outcome() *campaign.SingleOutcome
+	outcome() *hunt.SingleOutcome
 	// violates reports whether this very run has violated a property. An outcome may also fail because it differs from
 	// its record, or because it could not be run.
 	violates() bool
@@ -63,10 +63,10 @@ type commands struct {
 	subject                   subject
 	hunt, run, replay, shrink *cobra.Command
 
-	options  campaign.Options // of a hunt
-	attempts int              // how many attempts a hunt spends on shrinking a failure
-	seed     uint64           // of run
-	trace    bool             // of run and replay
+	options  hunt.Options // of a hunt
+	attempts int          // how many attempts a hunt spends on shrinking a failure
+	seed     uint64       // of run
+	trace    bool         // of run and replay
 }
 
 func newCommands(p *program, s subject) *commands {
@@ -92,17 +92,17 @@ func (p *program) interruptibly(work func(context.Context) error) error {
 	defer stop()
 	err := work(ctx)
 	if errors.Is(err, context.Canceled) {
-		p.code = campaign.ExitInterrupted
+		p.code = hunt.ExitInterrupted
 		return nil
 	}
 	return err
 }
 
 // printRun prints the outcome of a single run, and sets the exit code.
-func (p *program) printRun(out *campaign.SingleOutcome) error {
+func (p *program) printRun(out *hunt.SingleOutcome) error {
 	p.code = out.ExitCode
 	if p.json {
-		return cli.Internal(campaign.WriteLine(p.stdout, out.Line()))
+		return cli.Internal(hunt.WriteLine(p.stdout, out.Line()))
 	}
 	return cli.Internal(out.WriteText(p.stdout, styleFor(p.stdout)))
 }
@@ -114,11 +114,11 @@ func (p *program) print(text string) error {
 
 // notFailing returns the error for a run that violates no property. If the run was recorded with a planted bug, the
 // error says how to build that bug in.
-func notFailing(out *campaign.SingleOutcome, target string) error {
+func notFailing(out *hunt.SingleOutcome, target string) error {
 	if out.Verdict == sim.Misuse.String() {
 		return fmt.Errorf("%s cannot be run: %s", target, out.Failure.Detail)
 	}
-	if r := out.Recorded; r != nil && r.Code.Overlay != campaign.Overlay() && r.Code.Overlay != "" {
+	if r := out.Recorded; r != nil && r.Code.Overlay != hunt.Overlay() && r.Code.Overlay != "" {
 		return fmt.Errorf("%s fails only with the bug %s; in a checkout, build it in with\n"+
 			"  go run ./cmd/bugbank build %s\nand use the resulting binary",
 			target, r.Code.Overlay, r.Code.Overlay)

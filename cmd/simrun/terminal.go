@@ -22,9 +22,9 @@ func terminal(w io.Writer) (*os.File, bool) {
 
 // styleFor returns a style with colors if w is a terminal, unless NO_COLOR (no-color.org)
 // or TERM=dumb says otherwise.
-func styleFor(w io.Writer) campaign.Style {
+func styleFor(w io.Writer) hunt.Style {
 	_, tty := terminal(w)
-	return campaign.Style{Color: tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
+	return hunt.Style{Color: tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 }
 
 // statusLine is a progress line that is redrawn in place. show prints nothing unless the output is a terminal.

@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"bufio"
@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/report"
 	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -35,7 +35,7 @@ const (
 func (o *Options) leaveFolder(out *Outcome) {
 	so := o.again(out)
 	so.Source = choice.NewRecording(out.Seed)
-	o.record(out, so, output.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
+	o.record(out, so, cli.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
 }
 
 // SeedFolder returns the name of the directory for a failing seed.
@@ -133,7 +133,7 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 		out.setTimeline(events)
 	}
 
-	if err := output.CheckRunDir(dir); err != nil {
+	if err := cli.CheckRunDir(dir); err != nil {
 		out.NotWritten = []string{err.Error()}
 		return
 	}
@@ -187,7 +187,7 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 // recordSummary saves a failure whose tape there was no time to record. The summary has the command that runs the seed
 // again. It gets a directory of its own, because it must not be mixed with the files of an earlier run.
 func (o *Options) recordSummary(out *Outcome, begun *sim.Result, dir string) {
-	dir, err := output.NewDir(dir)
+	dir, err := cli.NewDir(dir)
 	if err != nil {
 		out.NotWritten = []string{err.Error()}
 		return

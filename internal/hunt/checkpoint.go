@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"bytes"
@@ -17,7 +17,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/check"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -42,7 +42,7 @@ type Checkpoint struct {
 	Shard  uint64 `json:"shard"`
 	Shards uint64 `json:"shards"` // the number of shards
 
-	// These fields identify the campaign. They are the same in all its shards.
+	// These fields identify the hunt. They are the same in all its shards.
 	Base     uint64        `json:"base"`               // the first seed of the whole hunt
 	Wanted   uint64        `json:"wanted"`             // number of seeds in all shards together
 	Focus    string        `json:"focus,omitempty"`    // the hunt's features
@@ -73,7 +73,7 @@ type Checkpoint struct {
 	// MarkPairs has one byte per pair of coverage marks: the number of runs that reached both, capped at two.
 	MarkPairs []byte         `json:"mark_pairs"`
 	Recovery  RecoveryCounts `json:"recovery_ticks"` // the recovery times after healing
-	// TraceHashes has eight little-endian bytes per seed. The campaign's hash folds all of them in seed order, so it
+	// TraceHashes has eight little-endian bytes per seed. The hunt's hash folds all of them in seed order, so it
 	// cannot be computed from one hash per shard.
 	TraceHashes []byte `json:"trace_hashes"`
 	// Digest is the checksum of the file up to this field. Without it, one corrupt byte could hide failures.
@@ -105,7 +105,7 @@ type keeper struct {
 }
 
 // keep returns the keeper for the shard that o describes, and adds the results of an earlier checkpoint to s. It
-// refuses a checkpoint from another program or another campaign.
+// refuses a checkpoint from another program or another hunt.
 func (o *Options) keep(s *Summary) (*keeper, error) {
 	k := &keeper{dir: o.Shard.folder(o.Dir), now: Checkpoint{
 		Version: checkpointVersion, Shard: o.Shard.Number, Shards: o.Shard.Of,
@@ -158,7 +158,7 @@ func programDigest() (string, error) {
 	return hashText(digest.Finish(digest.Bytes(0, text))), nil
 }
 
-// mustContinue returns an error unless c belongs to the same campaign as the checkpoint there, found in dir.
+// mustContinue returns an error unless c belongs to the same hunt as the checkpoint there, found in dir.
 func (c *Checkpoint) mustContinue(there *Checkpoint, dir string) error {
 	if then, now := there.differs(c); then != "" {
 		return fmt.Errorf("%s has results of %s, and this is %s; resume with the original options and program, or choose another directory with --out", dir, then, now)
@@ -166,8 +166,8 @@ func (c *Checkpoint) mustContinue(there *Checkpoint, dir string) error {
 	return nil
 }
 
-// differs describes the first difference between the campaigns of c and d, once for each side. It returns empty strings
-// if both belong to the same campaign.
+// differs describes the first difference between the hunts of c and d, once for each side. It returns empty strings
+// if both belong to the same hunt.
 func (c *Checkpoint) differs(d *Checkpoint) (ofC, ofD string) {
 	for _, f := range [...]struct {
 		format string
@@ -219,7 +219,7 @@ func (k *keeper) save(s *Summary) error {
 		err = fmt.Errorf("%d failing seeds are too many for one file", len(k.now.Runs))
 	}
 	if err == nil {
-		err = output.Replace(filepath.Join(k.dir, checkpointName), func(w io.Writer) error {
+		err = cli.ReplaceFile(filepath.Join(k.dir, checkpointName), func(w io.Writer) error {
 			_, err := w.Write(text)
 			return err
 		})
@@ -324,7 +324,7 @@ func byName(names []string, counts []uint64) map[string]uint64 {
 	return m
 }
 
-// checkpointsIn returns the names of the checkpoints in dir, which belongs to a campaign or to a single shard.
+// checkpointsIn returns the names of the checkpoints in dir, which belongs to a hunt or to a single shard.
 func checkpointsIn(dir string) ([]string, error) {
 	if name := filepath.Join(dir, checkpointName); exists(name) {
 		return []string{name}, nil

@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ import (
 type FailureGroup struct {
 	Verdict  string   `json:"verdict"`  // as in SeedLine
 	Property string   `json:"property"` // the violated property
-	Seeds    []uint64 `json:"seeds"`    // in the order of the campaign
+	Seeds    []uint64 `json:"seeds"`    // in the order of the hunt
 	// Repeat is the command that repeats the first of them.
 	Repeat string `json:"repeat"`
 }

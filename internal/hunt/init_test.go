@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import "github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 

@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"cmp"
@@ -15,12 +15,12 @@ import (
 // ErrDifferentRuns is returned by Merge if two copies of a shard have different trace hashes for the same seed.
 var ErrDifferentRuns = errors.New("the same seed made two different runs")
 
-// Merge combines the shards in dirs into one summary. Each directory belongs to a campaign or to a single shard. If all
+// Merge combines the shards in dirs into one summary. Each directory belongs to a hunt or to a single shard. If all
 // shards are present and finished, the counts and the trace hash equal those of one process that ran all the seeds.
 // Otherwise the summary is marked as interrupted, and lists the missing and unfinished shards.
 //
 // If a shard is present more than once, the copy that got furthest counts. Merge returns an error for shards from
-// different campaigns, or from programs that may produce different runs.
+// different hunts, or from programs that may produce different runs.
 func Merge(dirs ...string) (*Summary, error) {
 	var names []string
 	for _, dir := range dirs {

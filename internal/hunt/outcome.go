@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"time"
@@ -21,7 +21,7 @@ const (
 	ExitInterrupted    = 130
 )
 
-// Outcome is what a campaign keeps of one run: a few kilobytes.
+// Outcome is what a hunt keeps of one run: a few kilobytes.
 type Outcome struct {
 	Seed  uint64
 	Focus string // the focus with which the scenario was drawn
@@ -56,7 +56,7 @@ type Outcome struct {
 	Reached []string
 	CPU     time.Duration
 	// Options.Execute may also set Save, which writes the run's directory below parent, and sets Folder and NotWritten.
-	// The campaign calls it only for a failure.
+	// The hunt calls it only for a failure.
 	Save func(parent string)
 
 	TraceHash uint64
@@ -133,7 +133,7 @@ func (o *Outcome) becomeNondeterministic(what string) {
 }
 
 // runsTwice reports whether a seed is among the one in twenty that are run a second time.
-// That depends on the seed alone, so that all campaigns agree.
+// That depends on the seed alone, so that all hunts agree.
 func runsTwice(seed uint64) bool {
 	return digest.Finish(digest.Word(0x7477696365, seed))%20 == 0
 }

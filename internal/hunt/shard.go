@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"errors"
@@ -14,11 +14,11 @@ const (
 	// shardSeedsMax is the maximum number of seeds in a shard. Each takes eight bytes of memory and eleven bytes in the
 	// checkpoint.
 	shardSeedsMax = 1 << 22
-	// shardsMax is how many shards a campaign may have; an Indexed Job cannot have more.
+	// shardsMax is how many shards a hunt may have; an Indexed Job cannot have more.
 	shardsMax = 100_000
 )
 
-// Shard is one part of a campaign, run by its own process. The zero Shard is the whole campaign.
+// Shard is one part of a hunt, run by its own process. The zero Shard is the whole hunt.
 //
 // A shard takes every Of-th seed. Shards therefore differ in size by at most one seed, and if they all stop early,
 // their seeds still form a nearly contiguous range. Blocks of consecutive seeds would leave large gaps.
@@ -94,7 +94,7 @@ func kubernetesShard(getenv func(string) string) (Shard, string, error) {
 	return Shard{index + 1, count}, fmt.Sprintf("%s=%d %s=%d", kubernetesIndex, index, kubernetesCount, count), nil
 }
 
-// seeds returns how many of a campaign's seeds are in the shard.
+// seeds returns how many of a hunt's seeds are in the shard.
 func (s Shard) seeds(all uint64) uint64 {
 	if s.Of == 0 {
 		return all
@@ -102,7 +102,7 @@ func (s Shard) seeds(all uint64) uint64 {
 	return (all + s.Of - s.Number) / s.Of
 }
 
-// seed returns the shard's nth seed, counted from 0, in a campaign whose first seed is base.
+// seed returns the shard's nth seed, counted from 0, in a hunt whose first seed is base.
 func (s Shard) seed(base, n uint64) uint64 {
 	if s.Of == 0 {
 		return base + n
@@ -110,12 +110,12 @@ func (s Shard) seed(base, n uint64) uint64 {
 	return base + s.Number - 1 + n*s.Of
 }
 
-// folder returns the shard's directory under the campaign's directory dir.
+// folder returns the shard's directory under the hunt's directory dir.
 func (s Shard) folder(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("shard-%d-of-%d", s.Number, s.Of))
 }
 
-// check returns an error if the campaign o cannot be split into this shard.
+// check returns an error if the hunt o cannot be split into this shard.
 func (s Shard) check(o *Options) error {
 	switch {
 	case s.Of == 0:

@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Single describes one run: a seed, or the replay of a recorded run. If a branch of the seed fails in a campaign, the
+// Single describes one run: a seed, or the replay of a recorded run. If a branch of the seed fails in a hunt, the
 // run is that branch.
 type Single struct {
 	Seed  uint64
@@ -75,7 +75,7 @@ type Recorded struct {
 	Code              Code
 }
 
-// SingleOutcome is the result of a run outside a campaign.
+// SingleOutcome is the result of a run outside a hunt.
 type SingleOutcome struct {
 	*Outcome
 	// Result is nil unless Single.Run has made the run.

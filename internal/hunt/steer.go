@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	_ "embed"
@@ -13,7 +13,7 @@ import (
 )
 
 // A bug that needs two rare events is hard to find by starting every run afresh. So when the run of a rough scenario
-// reaches a rare situation, the campaign runs branches of it: they repeat the run up to about that step, and then make
+// reaches a rare situation, the hunt runs branches of it: they repeat the run up to about that step, and then make
 // other decisions. A branch that reaches another rare situation gets branches of its own.
 //
 // Which situations are rare is fixed by a table, not learned during the hunt. A seed's branches therefore depend on
@@ -48,7 +48,7 @@ const (
 	branchLeadSteps = 64
 )
 
-// steers reports whether the campaign chooses rough scenarios and runs branches. With a user's code or scenario, a seed
+// steers reports whether the hunt chooses rough scenarios and runs branches. With a user's code or scenario, a seed
 // is the single run that sim.Run makes of it.
 func (o *Options) steers() bool {
 	return o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil

@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"encoding/json"
@@ -10,12 +10,12 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/check"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Summary is the result of a campaign. Its size does not depend on the number of seeds.
+// Summary is the result of a hunt. Its size does not depend on the number of seeds.
 type Summary struct {
 	Base  uint64
 	Seeds uint64 // number of finished seeds, consecutive from Base
@@ -28,13 +28,13 @@ type Summary struct {
 	// Executor is Options.Executor, and Reached counts the seeds for each name in Outcome.Reached.
 	Executor string
 	Reached  map[string]uint64
-	// Shard is the part of the campaign that the summary covers. After a merge, only Shard.Of is set.
+	// Shard is the part of the hunt that the summary covers. After a merge, only Shard.Of is set.
 	Shard Shard
 	// After a merge, these list the shards that were missing, unfinished, or present more than once.
 	Missing, Unfinished, Repeated []uint64
 	// NotSaved is the error from saving a shard's final checkpoint, or nil.
 	NotSaved error
-	// The caller of a campaign with an Executor may set these. Doubt says why the campaign proves nothing although no
+	// The caller of a hunt with an Executor may set these. Doubt says why the hunt proves nothing although no
 	// seed has failed, and Notes are further lines of the summary as text.
 	Doubt string
 	Notes []Section
@@ -113,14 +113,14 @@ func newSummary(o *Options) *Summary {
 	return &Summary{
 		Base: o.Base, Wanted: o.Shard.seeds(o.Seeds), For: o.For, Jobs: o.Jobs, Focus: o.Focus, Shard: o.Shard,
 		Verdicts: map[string]uint64{}, Executor: o.Executor, Reached: map[string]uint64{}, scenario: o.Scenario,
-		began: time.Now(), cpuBegan: cputime.Process(),
+		began: time.Now(), cpuBegan: cli.CPUTime(),
 	}
 }
 
 // TraceHash combines the trace hashes of all seeds, in order.
 func (s *Summary) TraceHash() uint64 { return digest.Finish(s.hash) }
 
-// foldRun folds the run of the next seed into the hash of a campaign.
+// foldRun folds the run of the next seed into the hash of a hunt.
 func foldRun(hash, seed, traceHash uint64) uint64 {
 	return digest.Word(digest.Word(hash, seed), traceHash)
 }
@@ -202,13 +202,13 @@ func (s *Summary) recoveryLine() RecoveryLine {
 // measure updates Real and CPU.
 func (s *Summary) measure() {
 	s.Real = s.earlier.real + time.Since(s.began)
-	s.CPU = s.earlier.cpu + cputime.Process() - s.cpuBegan
+	s.CPU = s.earlier.cpu + cli.CPUTime() - s.cpuBegan
 }
 
 func (s *Summary) finish() { s.measure() }
 
 // ExitCode returns the exit code of the first seed that failed; an interrupted
-// campaign has its own. It is ExitUsage if a step of the scenario's schedule has run in none of the seeds,
+// hunt has its own. It is ExitUsage if a step of the scenario's schedule has run in none of the seeds,
 // or if there is a Doubt.
 func (s *Summary) ExitCode() int {
 	switch {
@@ -271,7 +271,7 @@ type SeedLine struct {
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 
-// HuntLine has the fields that the last line of every campaign has, or of a merge of its shards. For a shard, Seeds and
+// HuntLine has the fields that the last line of every hunt has, or of a merge of its shards. For a shard, Seeds and
 // all counts cover only that shard.
 type HuntLine struct {
 	Type     string `json:"type"`     // "summary"
@@ -304,7 +304,7 @@ type HuntLine struct {
 	Repeated   []uint64 `json:"repeated_shards,omitempty"`
 }
 
-// SummaryLine is the last line of a campaign without an Executor.
+// SummaryLine is the last line of a hunt without an Executor.
 type SummaryLine struct {
 	HuntLine
 	Checked

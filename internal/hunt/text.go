@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/internal/check/exercised"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/story"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -113,7 +113,7 @@ func ReplayCommand(overlay, folder string) string {
 	if overlay != "" {
 		return "go run ./cmd/bugbank replay " + ShellQuote(folder)
 	}
-	return cmdline.Program("simrun") + " replay " + ShellQuote(folder)
+	return cli.Program("simrun") + " replay " + ShellQuote(folder)
 }
 
 // SimrunCommand returns the command that runs simrun with this program's overlay, followed by a space. It names the
@@ -122,11 +122,11 @@ func SimrunCommand() string {
 	if row := Overlay(); row != "" {
 		return "go run ./cmd/bugbank build " + row + " && ./simrun-" + row + " "
 	}
-	return cmdline.Program("simrun") + " "
+	return cli.Program("simrun") + " "
 }
 
 // ShellQuote quotes s, if necessary, so that a shell reads it as one word.
-func ShellQuote(s string) string { return cmdline.Quote(s) }
+func ShellQuote(s string) string { return cli.Quote(s) }
 
 // detailLines is how many lines of a failure's detail are shown: enough for a wrong answer and the writes before it.
 const detailLines = 16
@@ -231,7 +231,7 @@ func overlayText(c Code) string {
 	return " with overlay " + c.Overlay
 }
 
-// ProgressText returns one line about a campaign in progress.
+// ProgressText returns one line about a hunt in progress.
 func (s *Summary) ProgressText(st Style) string {
 	s.measure()
 	text := humanize.Comma(int64(s.Seeds))

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/toolchain"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/testseeds"
@@ -43,9 +43,9 @@ func repeatText(pattern string, seed uint64, exact, rebuilds bool) string {
 			"again, at most %d times:", inexactRepeats)
 		command = fmt.Sprintf("go test -count=%d -failfast", inexactRepeats)
 	case !rebuilds:
-		command = cmdline.Program("simrun") + " server test -count=1"
+		command = cli.Program("simrun") + " server test -count=1"
 	}
-	return fmt.Sprintf("%s\n%s %s -run %s%s", title, testseeds.Select(seed), command, cmdline.Quote(pattern), buildArguments())
+	return fmt.Sprintf("%s\n%s %s -run %s%s", title, testseeds.Select(seed), command, cli.Quote(pattern), buildArguments())
 }
 
 // buildArguments returns the build tags and the package of the running test, each after a space. Without them, go test
@@ -61,13 +61,13 @@ func buildArguments() (text string) {
 		}
 		tags := slices.DeleteFunc(strings.Split(s.Value, ","), func(tag string) bool { return tag == toolchain.Tag })
 		if len(tags) > 0 {
-			text = " -tags " + cmdline.Quote(strings.Join(tags, ","))
+			text = " -tags " + cli.Quote(strings.Join(tags, ","))
 		}
 	}
 
 	// A test that was built from a list of files has no import path.
 	if path := strings.TrimSuffix(info.Path, ".test"); path != "command-line-arguments" {
-		text += " " + cmdline.Quote(path)
+		text += " " + cli.Quote(path)
 	}
 	return text
 }

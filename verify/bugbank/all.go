@@ -52,7 +52,7 @@ type CampaignOptions struct {
 
 // Check returns an error if the options are invalid for hunting these bugs.
 func (o *CampaignOptions) Check(rows []*Bug) error {
-	c := campaign.Options{Seeds: 1, Jobs: o.Jobs}
+	c := hunt.Options{Seeds: 1, Jobs: o.Jobs}
 	if err := c.Check(); err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 			}
 		}
 	}
-	return campaign.CheckDir(o.Dir)
+	return hunt.CheckDir(o.Dir)
 }
 
 // HuntAll hunts each bug from every first seed, replays its first detection, and returns the results as a table. There

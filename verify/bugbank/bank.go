@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cli/gocmd"
 	"github.com/seaworthy-raft/seaworthy/internal/input/strictjson"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -63,7 +63,7 @@ type Bug struct {
 // Check is a verdict and the violated property; without a property it stands for the
 // verdict as a whole.
 type Check struct {
-	Verdict  string `json:"verdict"`            // as in campaign.SeedLine
+	Verdict  string `json:"verdict"`            // as in hunt.SeedLine
 	Property string `json:"property,omitempty"` // the violated property
 }
 
@@ -264,13 +264,13 @@ func BuildUnmutated(ctx context.Context, root, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := gocmd.Run(ctx, root, nil, "build", "-ldflags", cmdline.TemporaryFlag, "-o", name, "./cmd/simrun"); err != nil {
+	if _, err := gocmd.Run(ctx, root, nil, "build", "-ldflags", cli.TemporaryFlag, "-o", name, "./cmd/simrun"); err != nil {
 		return "", fmt.Errorf("without a bug: %w", err)
 	}
 	return name, nil
 }
 
-// overlayVariable is the variable in package campaign that holds the ID of the planted bug.
+// overlayVariable is the variable in package hunt that holds the ID of the planted bug.
 const overlayVariable = "github.com/seaworthy-raft/seaworthy/internal/hunt.overlay"
 
 // goCommand runs the go command on the tree with the copies in dir. Errors about a copy

@@ -60,7 +60,7 @@ type Detection struct {
 	CPUSeconds float64 `json:"cpu_seconds"`          // the cost of the hunt in CPU time
 	Deliveries uint64  `json:"deliveries"`           // its cost in messages and client packets delivered
 	// FailsWithoutBug lists the seeds that also fail without the bug, and so prove nothing about it. The hunt gives up
-	// after campaign.FailuresMax of them.
+	// after hunt.FailuresMax of them.
 	FailsWithoutBug []Failure `json:"fails_without_bug,omitempty"`
 }
 
@@ -93,7 +93,7 @@ func (r *Bug) Hunt(ctx context.Context, program, unmutated string, o HuntOptions
 			return nil, fmt.Errorf("%s: hunt from %d: %w", r.ID, o.Base, err)
 		}
 		cut := (o.CPU > 0 && f.CPUSeconds < o.CPU.Seconds()) || (o.CPU == 0 && f.passedOver() != before)
-		if f.Found || f.Seeds >= o.Seeds || !cut || len(f.FailsWithoutBug) == campaign.FailuresMax {
+		if f.Found || f.Seeds >= o.Seeds || !cut || len(f.FailsWithoutBug) == hunt.FailuresMax {
 			return f, nil
 		}
 	}
@@ -154,7 +154,7 @@ func (r *Bug) huntPiece(ctx context.Context, program, unmutated string, o *HuntO
 		}
 		if without != nil {
 			f.FailsWithoutBug = append(f.FailsWithoutBug, *without)
-			f.ExitCode = campaign.ExitPassed
+			f.ExitCode = hunt.ExitPassed
 			return nil
 		}
 		f.Found = true
@@ -257,7 +257,7 @@ func runProgram(ctx context.Context, program string, args, env []string, lines *
 	if readErr != nil {
 		return code, fmt.Errorf("exit code %d: %w\n%s", code, readErr, tail(stderr.Bytes()))
 	}
-	if code == campaign.ExitUsage || code < 0 || (lines.summary == nil && lines.run == nil) {
+	if code == hunt.ExitUsage || code < 0 || (lines.summary == nil && lines.run == nil) {
 		return code, fmt.Errorf("exit code %d\n%s", code, tail(stderr.Bytes()))
 	}
 	return code, nil
@@ -270,8 +270,8 @@ func tail(b []byte) []byte {
 
 // lastLines keeps what matters from a stream of JSON lines.
 type lastLines struct {
-	run, failure *campaign.SeedLine
-	summary      *campaign.SummaryLine
+	run, failure *hunt.SeedLine
+	summary      *hunt.SummaryLine
 }
 
 func (l *lastLines) read(r io.Reader) error {
@@ -303,15 +303,15 @@ func (l *lastLines) line(text []byte) error {
 	}
 	switch head.Type {
 	case "run":
-		l.run = &campaign.SeedLine{}
+		l.run = &hunt.SeedLine{}
 		if err := json.Unmarshal(text, l.run); err != nil {
 			return err
 		}
-		if l.failure == nil && l.run.ExitCode != campaign.ExitPassed {
+		if l.failure == nil && l.run.ExitCode != hunt.ExitPassed {
 			l.failure = l.run
 		}
 	case "summary":
-		l.summary = &campaign.SummaryLine{}
+		l.summary = &hunt.SummaryLine{}
 		return json.Unmarshal(text, l.summary)
 	}
 	return nil

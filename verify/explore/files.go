@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // subdirectory is where a search's files go, below the output directory.
@@ -74,7 +74,7 @@ func OpenCheckpoint(dir string, number, shards uint64, scopes []Scope, plain Pla
 	for i := range scopes {
 		c.Scopes = append(c.Scopes, scopes[i].Name)
 	}
-	err = output.CheckFile(c.file, "a checkpoint of simrun explore", func(content []byte) bool {
+	err = cli.CheckOutputFile(c.file, "a checkpoint of simrun explore", func(content []byte) bool {
 		old, err := decodeCheckpoint(content)
 		if err == nil && old.Search == c.Search {
 			c.Results = slices.DeleteFunc(old.Results, func(r *Result) bool { return r.Outcome != Exhausted })
@@ -94,7 +94,7 @@ func (c *Checkpoint) Add(r *Result) error {
 }
 
 func (c *Checkpoint) save() error {
-	return output.Replace(c.file, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) })
+	return cli.ReplaceFile(c.file, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) })
 }
 
 func decodeCheckpoint(data []byte) (*Checkpoint, error) {

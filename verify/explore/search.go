@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/verify/model"
 )
 
@@ -76,7 +76,7 @@ func Run(ctx context.Context, scope Scope, o Options) (*Result, error) {
 	if err := scope.Check(); err != nil {
 		return nil, err
 	}
-	began, cpuBegan := time.Now(), cputime.Process()
+	began, cpuBegan := time.Now(), cli.CPUTime()
 	sp, err := newSpace(&scope, o.Plain)
 	if v := (*model.Violation)(nil); errors.As(err, &v) {
 		r := &Result{Description: newDescription(&scope), Marks: []string{}}
@@ -99,7 +99,7 @@ func Run(ctx context.Context, scope Scope, o Options) (*Result, error) {
 		}
 		r.setViolation(c)
 	}
-	r.RealSeconds, r.CPUSeconds = time.Since(began).Seconds(), (cputime.Process() - cpuBegan).Seconds()
+	r.RealSeconds, r.CPUSeconds = time.Since(began).Seconds(), (cli.CPUTime() - cpuBegan).Seconds()
 	return r, nil
 }
 

@@ -15,7 +15,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/fate"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt/fateline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
@@ -25,10 +24,10 @@ import (
 
 // jsonRoots are the objects that programs write as output. Unexported ones have their own tests for the same rules.
 var jsonRoots = []any{
-	sim.Scenario{}, campaign.Repro{}, campaign.Checkpoint{},
-	campaign.ScenarioLine{}, campaign.SeedLine{}, campaign.SummaryLine{},
-	campaign.MarkLine{},
-	fateline.Line{}, fate.Fix{},
+	sim.Scenario{}, hunt.Repro{}, hunt.Checkpoint{},
+	hunt.ScenarioLine{}, hunt.SeedLine{}, hunt.SummaryLine{},
+	hunt.MarkLine{},
+	hunt.FateLine{}, fate.Fix{},
 	bugbank.Detection{}, bugbank.Bug{}, nemesis.Report{},
 	wal.Verdict{}, wal.Frame{}, wal.SnapshotFile{},
 }

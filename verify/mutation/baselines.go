@@ -16,7 +16,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/pool"
 )
 
@@ -56,7 +56,7 @@ func (b *baselines) of(ctx context.Context, group, name string, c check) (*basel
 			fmt.Fprintf(b.log, "%s %s is left out, because it fails without a mutant: %s\n", group, name, measured.Failure)
 			return measured, nil
 		}
-		return measured, output.Replace(file, func(w io.Writer) error { return json.NewEncoder(w).Encode(measured) })
+		return measured, cli.ReplaceFile(file, func(w io.Writer) error { return json.NewEncoder(w).Encode(measured) })
 	})
 }
 

@@ -224,7 +224,7 @@ func (s *Source) buildCoreSimulator(ctx context.Context) (simulator, error) {
 			out, o, err := runProcess(exec.CommandContext(ctx, program, "hunt", "--json", "--out", "", "--shard", "none", "--shrink", "0",
 				"--jobs", "1", "--seeds", "1", "--base", fmt.Sprint(seed)), env)
 
-			var line campaign.SeedLine
+			var line hunt.SeedLine
 			if json.NewDecoder(bytes.NewReader(out)).Decode(&line) != nil {
 				return o, err // the program has crashed, or could not be started
 			}

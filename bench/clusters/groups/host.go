@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/seaworthy-raft/seaworthy/bench/clusters/internal/child"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 // hostRole is the role of a child process. The hosts of earlier releases get the same role, place and orders, and send
@@ -115,9 +115,9 @@ func measure(p place, o order, work func()) (reply, error) {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	cpu, synced := cputime.Process(), fsyncs.Load()
+	cpu, synced := cli.CPUTime(), fsyncs.Load()
 	work()
-	return reply{CPU: cputime.Process() - cpu, Fsyncs: fsyncs.Load() - synced}, nil
+	return reply{CPU: cli.CPUTime() - cpu, Fsyncs: fsyncs.Load() - synced}, nil
 }
 
 // footprint returns the resident bytes and the open descriptors. They are zero except on Linux.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 )
 
@@ -49,11 +49,11 @@ func TestOutputIsClipped(t *testing.T) {
 }
 
 func TestCPUTimeIsThatOfTheProcess(t *testing.T) {
-	for cputime.Process() < 100*time.Millisecond {
+	for cli.CPUTime() < 100*time.Millisecond {
 	}
-	before := cputime.Process()
+	before := cli.CPUTime()
 	got := cpuTime(os.Getpid())
-	if got < before-30*time.Millisecond || got > cputime.Process()+30*time.Millisecond {
+	if got < before-30*time.Millisecond || got > cli.CPUTime()+30*time.Millisecond {
 		t.Errorf("got %v, want about %v", got, before)
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
 	"github.com/seaworthy-raft/seaworthy/internal/input/strictjson"
 	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 )
 
-// The files that only the directory of a failing plan has; see campaign.Contents.
+// The files that only the directory of a failing plan has; see hunt.Contents.
 const (
 	planName     = "plan.json"
 	timelineName = "timeline.txt"
@@ -32,12 +32,12 @@ type Record struct {
 	// Property and Hash are those of the saved run. Hash has 16 hexadecimal digits.
 	Property engine.Property `json:"property,omitempty"`
 	Hash     string          `json:"hash,omitempty"`
-	Code     *campaign.Code  `json:"code,omitempty"`
+	Code     *hunt.Code      `json:"code,omitempty"`
 }
 
-// Recorded converts a record for package campaign.
-func (r Record) Recorded() *campaign.Recorded {
-	recorded := &campaign.Recorded{TraceHash: r.Hash, Property: string(r.Property), Code: campaign.Code{Commit: "unknown"}}
+// Recorded converts a record for package hunt.
+func (r Record) Recorded() *hunt.Recorded {
+	recorded := &hunt.Recorded{TraceHash: r.Hash, Property: string(r.Property), Code: hunt.Code{Commit: "unknown"}}
 	if r.Code != nil {
 		recorded.Code = *r.Code
 	}
@@ -48,7 +48,7 @@ func (r Record) Recorded() *campaign.Recorded {
 // dir, unless dir holds anything but the same run: the user may have edited an earlier plan, and only unchanged source
 // repeats an earlier timeline.
 func (r *Run) Save(dir string) (string, error) {
-	code, hash := campaign.ThisCode(), fmt.Sprintf("%016x", r.Hash)
+	code, hash := hunt.ThisCode(), fmt.Sprintf("%016x", r.Hash)
 	plan, _ := json.Marshal(r.Plan) // both have only numbers and strings
 	record, _ := json.Marshal(Record{r.Property, hash, &code})
 	var text bytes.Buffer
@@ -58,7 +58,7 @@ func (r *Run) Save(dir string) (string, error) {
 	earlier, _ := os.ReadFile(filepath.Join(dir, planName))
 	if !r.Exact || !bytes.Equal(earlier, text.Bytes()) {
 		var err error
-		dir, err = output.NewDir(dir)
+		dir, err = cli.NewDir(dir)
 		if err != nil {
 			return "", err
 		}
@@ -73,13 +73,13 @@ func (r *Run) Save(dir string) (string, error) {
 		return err
 	}
 	out := r.Outcome()
-	out.WriteFolder(dir, &campaign.Contents{
-		Record: campaign.File{Name: planName, About: "the seed, code version and steps, for simrun replay", Write: writePlan},
-		Others: []campaign.File{
+	out.WriteFolder(dir, &hunt.Contents{
+		Record: hunt.File{Name: planName, About: "the seed, code version and steps, for simrun replay", Write: writePlan},
+		Others: []hunt.File{
 			{Name: timelineName, About: "the violation, the faults and the machines' logs", Write: writeTimeline},
-			campaign.ReportFile(func(w io.Writer) error { return r.WriteReport(w, out.Repeat()) }),
+			hunt.ReportFile(func(w io.Writer) error { return r.WriteReport(w, out.Repeat()) }),
 		},
-		Sections: []campaign.Section{{Title: "Planned steps", Text: strings.Join(r.StepLines(), "\n")}},
+		Sections: []hunt.Section{{Title: "Planned steps", Text: strings.Join(r.StepLines(), "\n")}},
 		Code:     code,
 	})
 	if len(out.NotWritten) > 0 {

@@ -19,7 +19,7 @@ const (
 )
 
 // ProvesNothing reports whether all seeds of a hunt were inconclusive or vacuous.
-func ProvesNothing(s *campaign.Summary) bool {
+func ProvesNothing(s *hunt.Summary) bool {
 	return s.Seeds > 0 && s.Reached[Inconclusive]+s.Reached[Vacuous] == s.Seeds
 }
 
@@ -31,7 +31,7 @@ const (
 )
 
 // VacuousReasons returns the number of vacuous seeds of a hunt for each reason.
-func VacuousReasons(s *campaign.Summary) map[string]uint64 {
+func VacuousReasons(s *hunt.Summary) map[string]uint64 {
 	reasons := map[string]uint64{}
 	explained := uint64(0)
 	for name, seeds := range s.Reached {
@@ -48,7 +48,7 @@ func VacuousReasons(s *campaign.Summary) map[string]uint64 {
 }
 
 // Unseen returns what the test's own checkers have not exercised in any seed of a hunt.
-func Unseen(s *campaign.Summary) (lines []string) {
+func Unseen(s *hunt.Summary) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.Reached)) {
 		line, found := strings.CutPrefix(name, unseenPrefix)
 		if found && s.Reached[name] == s.Reached[attached] {
@@ -68,7 +68,7 @@ const (
 const missesMax = 4
 
 // Missed returns the requested kinds of fault that a hunt has repeatedly tried, and that have never affected the program.
-func Missed(s *campaign.Summary) (kinds []engine.Kind) {
+func Missed(s *hunt.Summary) (kinds []engine.Kind) {
 	for _, name := range slices.Sorted(maps.Keys(s.Reached)) {
 		kind, missed := strings.CutPrefix(name, missedPrefix)
 		if missed && s.Reached[name] > missesMax && s.Reached[hitPrefix+kind] == 0 {
@@ -86,8 +86,8 @@ func (r *Run) failsLike(other *Run) bool {
 	return r.Property != engine.NoCrash || symptom.Of(r.Detail) == symptom.Of(other.Detail)
 }
 
-// Outcome converts a run for package campaign.
-func (r *Run) Outcome() *campaign.Outcome {
+// Outcome converts a run for package hunt.
+func (r *Run) Outcome() *hunt.Outcome {
 	verdict := sim.Safety
 	switch p := r.Property; {
 	case p == "":
@@ -102,7 +102,7 @@ func (r *Run) Outcome() *campaign.Outcome {
 		verdict = sim.Liveness
 	}
 	seed, steps := r.Plan.Schedule()
-	o := &campaign.Outcome{Seed: seed, Verdict: verdict.String(), ExitCode: verdict.ExitCode(), TraceHash: r.Hash,
+	o := &hunt.Outcome{Seed: seed, Verdict: verdict.String(), ExitCode: verdict.ExitCode(), TraceHash: r.Hash,
 		Reached: r.Reached, CPU: r.CPU, Twice: r.Twice,
 		Tally: sim.Tally{Steps: uint64(len(steps)), Deliveries: r.Writes, SimulatedNanos: uint64(r.Simulated),
 			Operations: r.Operations, Acknowledged: r.Acknowledged, UnknownOps: r.Unknown}}
@@ -133,7 +133,7 @@ func (r *Run) Outcome() *campaign.Outcome {
 		o.Failure = &sim.Failure{Property: string(r.Property), Meaning: r.Plan.Meaning(r.Property), Detail: r.Detail, Replica: -1}
 	}
 	if r.Property == engine.Determinism {
-		o.Verdict, o.ExitCode = "nondeterminism", campaign.ExitNondeterminism
+		o.Verdict, o.ExitCode = "nondeterminism", hunt.ExitNondeterminism
 	}
 	return o
 }

@@ -20,7 +20,7 @@ func TestSummaryKeepsTheEvidenceOfAllSeeds(t *testing.T) {
 		{Attached: true, Unseen: []string{"no snapshot"}, Vacuous: "no answer"},
 		{Vacuous: "too hard"},
 	}
-	s := &campaign.Summary{Reached: map[string]uint64{}}
+	s := &hunt.Summary{Reached: map[string]uint64{}}
 	for _, result := range results {
 		run := Run{Plan: emptyPlan{}, Result: result}
 		for _, name := range run.Outcome().Reached {

@@ -58,6 +58,6 @@ func (r *Run) WriteReport(w io.Writer, command string) error {
 		Steps            []reportStep
 		Omitted          int
 		Lines            []reportLine
-		Code             campaign.Code
-	}{r, seed, r.Plan.Meaning(r.Property), command, r.chart(), planned, omitted, lines[omitted:], campaign.ThisCode()})
+		Code             hunt.Code
+	}{r, seed, r.Plan.Meaning(r.Property), command, r.chart(), planned, omitted, lines[omitted:], hunt.ThisCode()})
 }

@@ -1,5 +1,5 @@
 // Package runner builds a worker program of package engine, and runs plans with it, one process each. It connects the
-// runs to package campaign, writes failure directories, and shrinks plans.
+// runs to package hunt, writes failure directories, and shrinks plans.
 package runner
 
 import (

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Tape is the record of every random decision in a run. It is the same type as campaign.Tape.
+// Tape is the record of every random decision in a run. It is the same type as hunt.Tape.
 type Tape = choice.Tape
 
 // Fix reports the effect of a code change on the runs that branch off a failing run.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/connlimit"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/origin"
@@ -104,7 +103,7 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	first, afterKill := d.program.Examples(Dev{First: d.at(1), Second: d.at(2), Follower: d.at(int(leader)%devReplicas + 1),
-		RedisPort: d.port + 2*devReplicas + 1, Kvctl: cmdline.Program("kvctl")})
+		RedisPort: d.port + 2*devReplicas + 1, Kvctl: cli.Program("kvctl")})
 	fmt.Fprintf(out, `Three replicas are running in %s; replica %d leads. In another terminal:
 
 %s

@@ -1,5 +1,4 @@
-// Package fateline formats and stores the results of package fate, for simrun and simtest.
-package fateline
+package hunt
 
 import (
 	"bytes"
@@ -9,16 +8,17 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/cli/output"
-	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/fate"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/report"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/shrink"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
+// This file formats and stores the results of package fate, for simrun and simtest.
+
 // RunOf returns the options for the runs that branch off s, whose outcome was out.
-func RunOf(s *campaign.Single, out *campaign.SingleOutcome) sim.Options {
+func RunOf(s *Single, out *SingleOutcome) sim.Options {
 	o := sim.Options{Seed: s.Seed, Focus: out.Focus, Lenient: !out.Result.Scenario.Strict, Scenario: s.Scenario,
 		Workload: s.Workload, Disk: s.Disk, Host: s.Host}
 	if r := s.Repro; r != nil {
@@ -37,10 +37,10 @@ func RunOf(s *campaign.Single, out *campaign.SingleOutcome) sim.Options {
 const fileName = "fate.json"
 
 // Write writes l to the fate.json in dir.
-func (l *Line) Write(dir string) error {
+func (l *FateLine) Write(dir string) error {
 	name := filepath.Join(dir, fileName)
 	isOwn := func(content []byte) bool { return bytes.HasPrefix(content, []byte(`{"type":"fate"`)) }
-	if err := output.CheckFile(name, "a result of simrun fate", isOwn); err != nil {
+	if err := cli.CheckOutputFile(name, "a result of simrun fate", isOwn); err != nil {
 		return err
 	}
 	data, err := json.Marshal(l)
@@ -50,12 +50,12 @@ func (l *Line) Write(dir string) error {
 	return os.WriteFile(name, data, 0o644)
 }
 
-// Kept returns the analysis saved in a run's directory, or nil if there is none or it belongs to another run.
-func Kept(s *campaign.Single) *Line {
+// KeptFate returns the analysis saved in a run's directory, or nil if there is none or it belongs to another run.
+func KeptFate(s *Single) *FateLine {
 	if s.Repro == nil {
 		return nil
 	}
-	var l Line
+	var l FateLine
 	data, err := os.ReadFile(filepath.Join(s.Folder, fileName))
 	if err != nil || json.Unmarshal(data, &l) != nil || l.TraceHash != s.Repro.TraceHash {
 		return nil
@@ -63,8 +63,8 @@ func Kept(s *campaign.Single) *Line {
 	return &l
 }
 
-// Line is the JSON result of simrun fate. For a run in a directory, it is also saved there as fate.json.
-type Line struct {
+// FateLine is the JSON result of simrun fate. For a run in a directory, it is also saved there as fate.json.
+type FateLine struct {
 	Type     string       `json:"type"`     // "fate"
 	Property string       `json:"property"` // the violated property
 	Tries    int          `json:"tries"`    // the number of runs that branched off at each place
@@ -80,9 +80,9 @@ type Line struct {
 	TraceHash    string `json:"trace_hash,omitempty"` // the run's trace hash; set if the run has a directory
 }
 
-// Of returns the result of analyzing the run failed.
-func Of(failed *sim.Result, r *fate.Result) *Line {
-	l := &Line{Type: "fate", Property: failed.Failure.Property, Tries: fate.Tries, Places: r.Places, Decision: r.Lost, Step: r.Step, AtNanos: r.Nanos}
+// FateOf returns the result of analyzing the run failed.
+func FateOf(failed *sim.Result, r *fate.Result) *FateLine {
+	l := &FateLine{Type: "fate", Property: failed.Failure.Property, Tries: fate.Tries, Places: r.Places, Decision: r.Lost, Step: r.Step, AtNanos: r.Nanos}
 	if r.Lost >= 0 {
 		d := failed.Tape.At(r.Lost)
 		l.Stream, l.Value, l.Alternatives = d.Stream.String(), d.Value, d.Alternatives
@@ -90,7 +90,7 @@ func Of(failed *sim.Result, r *fate.Result) *Line {
 	return l
 }
 
-func (l *Line) sentence() string {
+func (l *FateLine) sentence() string {
 	if l.Decision < 0 {
 		return "All runs that were tried with this scenario fail, so no decision stands out. simrun shrink shows which decisions are needed."
 	}
@@ -112,7 +112,7 @@ func (l *Line) sentence() string {
 }
 
 // Shown converts the result for report.html.
-func (l *Line) Shown() *report.Fate {
+func (l *FateLine) Shown() *report.Fate {
 	f := &report.Fate{Sentence: l.sentence(), Step: l.Step, Tries: l.Tries}
 	for _, p := range l.Places {
 		f.Places = append(f.Places, struct{ Decisions, Failed int }(p))
@@ -121,7 +121,7 @@ func (l *Line) Shown() *report.Fate {
 }
 
 // Text returns a table of the branch points, and the conclusion.
-func (l *Line) Text() string {
+func (l *FateLine) Text() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %d runs with different random choices branched off at each of these decisions\n decision  runs that still failed\n", l.Property, l.Tries)
 	for _, place := range l.Places {

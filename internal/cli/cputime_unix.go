@@ -1,14 +1,14 @@
 //go:build unix
 
-package cputime
+package cli
 
 import (
 	"syscall"
 	"time"
 )
 
-// Process returns the CPU time that this process has used on all cores, user and system.
-func Process() time.Duration {
+// CPUTime returns the CPU time that this process has used on all cores, user and system.
+func CPUTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0

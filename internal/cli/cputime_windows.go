@@ -1,12 +1,12 @@
-package cputime
+package cli
 
 import (
 	"syscall"
 	"time"
 )
 
-// Process returns the CPU time that this process has used on all cores, user and system.
-func Process() time.Duration {
+// CPUTime returns the CPU time that this process has used on all cores, user and system.
+func CPUTime() time.Duration {
 	self, err := syscall.GetCurrentProcess()
 	if err != nil {
 		return 0

@@ -1,5 +1,4 @@
-// Package cmdline formats the shell commands that this module's programs print for the user to copy.
-package cmdline
+package cli
 
 import (
 	"os"
@@ -12,13 +11,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/buildinfo"
 )
 
+// This file formats the shell commands that this module's programs print for the user to copy.
+
 const module = "github.com/seaworthy-raft/seaworthy"
 
 // temporary is set by the linker in binaries that are built from a checkout and deleted after use.
 var temporary string
 
 // TemporaryFlag is the linker flag that makes a binary print commands for the checkout instead of its own path.
-const TemporaryFlag = "-X " + module + "/internal/cli/cmdline.temporary=true"
+const TemporaryFlag = "-X " + module + "/internal/cli.temporary=true"
 
 // Program returns the command that runs one of this module's programs, such as "simrun", in the same way as the
 // current process was started: with go run under go run and go test, and as an installed binary otherwise.

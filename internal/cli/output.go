@@ -1,6 +1,4 @@
-// Package output decides where the tools may write. A tool may replace its own earlier output, but not a file that
-// another program or the user wrote, nor the evidence of a failure that cannot be reproduced.
-package output
+package cli
 
 import (
 	"crypto/rand"
@@ -15,12 +13,15 @@ import (
 	"strconv"
 )
 
-// ownBytesMax bounds how much of an existing file CheckFile reads. The pages that the tools write are smaller.
+// This file decides where the tools may write. A tool may replace its own earlier output, but not a file that
+// another program or the user wrote, nor the evidence of a failure that cannot be reproduced.
+
+// ownBytesMax bounds how much of an existing file CheckOutputFile reads. The pages that the tools write are smaller.
 const ownBytesMax = 64 << 20
 
-// CheckFile returns an error if writing to name would overwrite a non-empty regular file whose content isOwn does not
+// CheckOutputFile returns an error if writing to name would overwrite a non-empty regular file whose content isOwn does not
 // recognize. kind describes what isOwn recognizes, such as "a simrun report".
-func CheckFile(name, kind string, isOwn func(content []byte) bool) error {
+func CheckOutputFile(name, kind string, isOwn func(content []byte) bool) error {
 	info, err := os.Stat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return nil // There is nothing to lose, or the write will report the error.
@@ -40,9 +41,9 @@ func CheckFile(name, kind string, isOwn func(content []byte) bool) error {
 	return nil
 }
 
-// Replace writes a file atomically, and creates its directory. The file stays complete after an error, a crash or a
+// ReplaceFile writes a file atomically, and creates its directory. The file stays complete after an error, a crash or a
 // power loss, and also if another process writes it at the same time.
-func Replace(name string, write func(io.Writer) error) error {
+func ReplaceFile(name string, write func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func Replace(name string, write func(io.Writer) error) error {
 }
 
 // runFiles are the files that writing a simulated run replaces or removes. scenario.json is not listed: users keep
-// their own scenario there, and package campaign preserves it.
+// their own scenario there, and package hunt preserves it.
 var runFiles = []string{"repro.json", "summary.txt", "history.json", "report.html", "trace.jsonl", "origin.json"}
 
 // CheckRunDir returns an error unless the files of a simulated run may be written to dir: either none of them exists

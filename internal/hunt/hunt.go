@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"cmp"
@@ -13,28 +13,28 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/cli/grace"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/pool"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 const (
-	// openEndedSeeds is how many seeds must remain after the first one if Options.Seeds is 0. No campaign can use up
+	// openEndedSeeds is how many seeds must remain after the first one if Options.Seeds is 0. No hunt can use up
 	// that many.
 	openEndedSeeds = 1 << 40
 
-	// FailuresMax is the number of failing seeds after which a campaign stops by default.
+	// FailuresMax is the number of failing seeds after which a hunt stops by default.
 	FailuresMax = 10
 
 	// graceInterrupted is how long an interrupted command waits for the runs in progress.
 	graceInterrupted = 2 * time.Second
 )
 
-// Options configures a campaign. With neither Seeds nor For it runs until it is interrupted
+// Options configures a hunt. With neither Seeds nor For it runs until it is interrupted
 // or enough seeds have failed.
 type Options struct {
-	// Base is the first seed. The campaign runs consecutive seeds from there.
+	// Base is the first seed. The hunt runs consecutive seeds from there.
 	Base uint64
 	// Seeds is the number of seeds to run; 0 means no limit.
 	Seeds uint64
@@ -61,7 +61,7 @@ type Options struct {
 	Host func(core.ReplicaID, replica.Host) replica.Host
 	// OnCall is sim.Options.OnCall. Run calls it from several goroutines.
 	OnCall func(sim.Call)
-	// Execute, if not nil, runs a seed in place of the simulator, and is called from several goroutines. The campaign
+	// Execute, if not nil, runs a seed in place of the simulator, and is called from several goroutines. The hunt
 	// then repeats no seed, and leaves the directory of a failure to Outcome.Save. Execute may return nil if ctx is
 	// done before the run has a verdict.
 	Execute func(ctx context.Context, seed uint64) *Outcome
@@ -91,13 +91,13 @@ type Options struct {
 	create   func(name string) (io.WriteCloser, error)
 }
 
-// Default returns the options that simrun uses when it is given no command. That campaign finishes within half a
+// Default returns the options that simrun uses when it is given no command. That hunt finishes within half a
 // minute, even if seeds fail.
 func Default(dir string) Options {
 	return Options{Base: 1, For: 25 * time.Second, Dir: dir}
 }
 
-// String describes the campaign that is about to run.
+// String describes the hunt that is about to run.
 func (o *Options) String() string {
 	d := *o
 	d.setDefaults()
@@ -132,7 +132,7 @@ func (o *Options) Check() error {
 	case o.Seeds > 0 && o.Base > math.MaxUint64-(o.Seeds-1):
 		return fmt.Errorf("%d seeds from %d on go beyond the largest seed", o.Seeds, o.Base)
 	case o.Seeds == 0 && o.Base > math.MaxUint64-openEndedSeeds:
-		return fmt.Errorf("seeds from %d on, without a number of seeds: only %d are left, too few for an open-ended campaign",
+		return fmt.Errorf("seeds from %d on, without a number of seeds: only %d are left, too few for an open-ended hunt",
 			o.Base, math.MaxUint64-o.Base+1)
 	}
 	return cmp.Or(CheckEnvironment(), o.Shard.check(o), o.simOptions(0).Check())
@@ -153,12 +153,12 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Run runs the campaign and returns its summary. Canceling ctx stops the campaign early and marks the summary as
+// Run runs the hunt and returns its summary. Canceling ctx stops the hunt early and marks the summary as
 // interrupted.
 //
 // An error means that no seed was run: the options are invalid, in which case the summary is nil, or Dir is not
 // writable (see CheckDir), or a shard cannot use its checkpoint. If a failing seed's files cannot be written later, the
-// campaign continues, and Outcome.NotWritten lists them.
+// hunt continues, and Outcome.NotWritten lists them.
 func Run(ctx context.Context, o Options) (*Summary, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
@@ -198,7 +198,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	defer endRuns()
 	workers := o
 	workers.stop = func() bool { return running.Err() != nil }
-	o.stop = grace.Over(ctx, graceInterrupted)
+	o.stop = cli.GraceOver(ctx, graceInterrupted)
 
 	run := func(n uint64) *Outcome {
 		seed := o.Shard.seed(o.Base, done+n)
@@ -248,7 +248,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	return s, nil
 }
 
-// RunSeed runs one seed of the simulator as a campaign would, and writes its directory if it fails.
+// RunSeed runs one seed of the simulator as a hunt would, and writes its directory if it fails.
 func (o Options) RunSeed(seed uint64) *Outcome {
 	o.setDefaults()
 	out := o.runSeed(seed)

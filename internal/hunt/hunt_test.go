@@ -1,4 +1,4 @@
-package campaign
+package hunt
 
 import (
 	"bytes"
@@ -99,7 +99,7 @@ func TestOrderDoesNotDependOnWorkers(t *testing.T) {
 	}
 }
 
-// A campaign's hash depends on its seeds and their order.
+// A hunt's hash depends on its seeds and their order.
 func TestHashSeesOrderAndSeeds(t *testing.T) {
 	hash := func(base, seeds uint64) uint64 {
 		return mustRun(t, Options{Base: base, Seeds: seeds, simulate: toy(allPass)}).TraceHash()
@@ -302,7 +302,7 @@ func TestFolderThatCanNotBeWritten(t *testing.T) {
 	}
 }
 
-// CheckDir leaves nothing behind, and a campaign without failures creates no directory.
+// CheckDir leaves nothing behind, and a hunt without failures creates no directory.
 func TestCheckDirLeavesNothing(t *testing.T) {
 	top := t.TempDir()
 	for _, dir := range []string{"", top, filepath.Join(top, "a"), filepath.Join(top, "b", "c", "d")} {
@@ -638,7 +638,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// Invalid options stop a campaign at its first seed, and leave nothing to replay.
+// Invalid options stop a hunt at its first seed, and leave nothing to replay.
 func TestMisuseEndsACampaign(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Run(t.Context(), Options{Base: 1, Seeds: 100, Jobs: 1, Dir: dir, Workload: func() sim.Workload { return nil }})
@@ -661,7 +661,7 @@ func TestOptionsAreChecked(t *testing.T) {
 		"-1 workers":                         {Seeds: 1, Jobs: -1},
 		"a time must not be negative":        {For: -1},
 		"beyond the largest seed":            {Base: 1<<64 - 1, Seeds: 2},
-		"too few for an open-ended campaign": {Base: 1<<64 - 1, For: 1},
+		"too few for an open-ended hunt":     {Base: 1<<64 - 1, For: 1},
 		"stop after -1 failures":             {Seeds: 1, FailuresMax: -1},
 		"no feature \"O\"":                   {Seeds: 1, Focus: "O"},
 		"it says how a scenario is drawn":    {Seeds: 1, Focus: "P", Scenario: &plain},

@@ -1,2 +1,0 @@
-// Package cputime measures the CPU time of this process.
-package cputime
