@@ -217,6 +217,10 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"# since May\nb\n#withdrawn\n": "[b]",
 		"\ufeff\n":                     "[]",
 		"\xff\xfea\x00\n\x00\n":        "[]",
+		"\xff\xfea\x00\n\x00\r\n":      "[]",
+		"\xff\xfea\x00\n\x00\n\n":      "[]",
+		"\xfe\xff\x00a\x00\n\r\n":      "[]",
+		"\xff\xfe\xe9\x00\x0a\x4e":     "[é上]",
 		"a\x00b\x00":                   "[]",
 	} {
 		if got, err := parseTokens("token", []byte(text)); fmt.Sprint(got) != want || (err != nil) != (want == "[]") {
