@@ -141,6 +141,8 @@ func TestKeyCommands(t *testing.T) {
 		{"get n", "", 0, `3`},
 		{"shell", "put \"a b\" \"say \"\"hi\"\"\"\nget absent\nget \"a b\"\nexit\nput a 1\n", exitNotFound, `version 9\n.*\nsay "hi"\n`},
 		{"shell", "get n --json\nget n\n", 0, `{"key":"n","value":"3","version":8}\n3\n`},
+		{"shell", "\ufeffget n\r\n", 0, `3\n`},
+		{"shell", "\xff\xfeg\x00e\x00t\x00 \x00n\x00\r\x00\n\x00", 0, `3\n`},
 		{"shell", "sail\n", exitUsage, `unknown command` + anything},
 		{"get a", "", exitNotFound, `kvctl: .*\n`},
 	} {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/input/textfile"
 )
 
 func (p *program) shell() *cobra.Command {
@@ -22,12 +23,13 @@ at the end of the input or at "exit". Its exit code is that of the last error.`,
   printf 'put a 1\nincr a\nget a\n' | kvctl shell`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (last error) {
-			prompt := ""
+			prompt, in := "", textfile.NewReader(p.in)
 			if isTerminal(p.in) {
-				prompt = "kvctl> "
+				// The decoder waits for three bytes, so it would hold back a short first line.
+				prompt, in = "kvctl> ", p.in
 			}
 			p.inShell = true
-			lines := bufio.NewReader(p.in)
+			lines := bufio.NewReader(in)
 			for cmd.Context().Err() == nil {
 				fmt.Fprint(cmd.ErrOrStderr(), prompt)
 				line, end := lines.ReadString('\n')
