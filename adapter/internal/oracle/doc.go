@@ -4,5 +4,5 @@
 // record, and TestVerdicts what becomes of their mistakes. Whatever only the real library does must be listed in the
 // manual, under "What is not found".
 //
-// This is a module of its own, because the nodes need far more dependencies than the adapter. make oracle runs it.
+// This is a module of its own, because the nodes need far more dependencies than the adapter. .ci/nightly oracle runs it.
 package oracle
