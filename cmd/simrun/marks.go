@@ -14,13 +14,8 @@ func (p *program) meanings() *cobra.Command {
 		Long: `marks explains the given coverage marks, or all of them. A coverage mark names a
 situation that testing should reach, such as a new leader being elected while the
 old one still acts as leader. simrun hunt --marks shows how often a hunt reached
-each one, and ends with these estimates of what the hunt has covered:
-
-  coverage    The marks that no run has reached. It says nothing about situations
-              that have no mark.
-  mark pairs  How many pairs of marks have occurred in one run, as a proxy for the
-              states visited, and how soon a new pair is expected (a Good-Turing
-              estimate). It ignores triples, and the order of the marks.`,
+each one, and names those that no run has reached. That says nothing about
+situations that have no mark.`,
 		Example: `  simrun marks
   simrun marks two-leaders ack-overwritten`,
 		RunE: func(_ *cobra.Command, names []string) error {

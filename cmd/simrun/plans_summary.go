@@ -22,7 +22,6 @@ type plansLine struct {
 	hunt.HuntLine
 	Exact          bool              `json:"exact"`
 	MarkSeeds      map[string]uint64 `json:"mark_seeds"`
-	Uncrossed      []string          `json:"limits_never_crossed,omitempty"`
 	Unchecked      uint64            `json:"seeds_unchecked,omitempty"`
 	Inconclusive   uint64            `json:"seeds_inconclusive,omitempty"`
 	Vacuous        uint64            `json:"seeds_vacuous,omitempty"`
@@ -32,14 +31,13 @@ type plansLine struct {
 }
 
 func plansLineOf(s *hunt.Summary) plansLine {
-	paths, limits := planMarks(s)
 	l := plansLine{
 		HuntLine: s.HuntLine(), Exact: !strings.HasPrefix(s.Executor, runner.InexactPrefix),
-		MarkSeeds: map[string]uint64{}, Uncrossed: unreached(s, limits),
+		MarkSeeds: map[string]uint64{},
 		Unchecked: s.Reached[runner.Unchecked], Inconclusive: s.Reached[runner.Inconclusive], Vacuous: s.Reached[runner.Vacuous],
 		Missed: runner.Missed(s), VacuousReasons: runner.VacuousReasons(s), Unseen: runner.Unseen(s),
 	}
-	for _, m := range paths {
+	for _, m := range planMarks(s) {
 		l.MarkSeeds[m.Name] = s.Reached[m.Name]
 	}
 	return l
@@ -57,9 +55,8 @@ func annotatePlans(s *hunt.Summary) {
 	seeds := func(n uint64) string { return humanize.Comma(int64(n)) + " seeds" }
 	what, _, _ := strings.Cut(s.Executor, " with digest ")
 	note("subject", what)
-	if paths, limits := planMarks(s); len(paths) > 0 {
-		note("coverage", coverageText("error paths reached", len(paths), unreached(s, paths)))
-		note("limits", coverageText("crossed", len(limits), unreached(s, limits)))
+	if marks := planMarks(s); len(marks) > 0 {
+		note("coverage", coverageText(s, marks))
 	}
 	if n := s.Reached[runner.Unchecked]; n > 0 {
 		note("unchecked", seeds(n)+", with a history that was too hard to check for linearizability")
@@ -79,38 +76,31 @@ func annotatePlans(s *hunt.Summary) {
 // planMarksText says how many seeds have reached each mark.
 func planMarksText(s *hunt.Summary) string {
 	var b strings.Builder
-	paths, limits := planMarks(s)
-	for _, m := range paths {
+	for _, m := range planMarks(s) {
 		fmt.Fprintf(&b, "%8s seeds  %-24s %s\n", humanize.Comma(int64(s.Reached[m.Name])), m.Name, m.Text)
-	}
-	for _, m := range limits { // Their texts are whole lines.
-		fmt.Fprintf(&b, "%8s seeds  %s", humanize.Comma(int64(s.Reached[m.Name])), m.Text)
 	}
 	return b.String()
 }
 
-// planMarks returns the marks of a hunt's simulation: the server's error paths and limits. A user's program has none.
-func planMarks(s *hunt.Summary) (paths, limits []runner.Mark) {
+// planMarks returns the marks of a hunt's simulation: the server's error paths. A user's program has none.
+func planMarks(s *hunt.Summary) []runner.Mark {
 	if strings.HasPrefix(s.Executor, progtest.IdentityPrefix) {
-		return nil, nil
+		return nil
 	}
-	return worker.Marks, worker.LimitMarks()
-}
-
-// unreached returns the names of the marks that no seed has reached.
-func unreached(s *hunt.Summary, marks []runner.Mark) (names []string) {
-	for _, m := range marks {
-		if s.Reached[m.Name] == 0 {
-			names = append(names, m.Name)
-		}
-	}
-	return names
+	return worker.Marks
 }
 
 // coverageText returns a line that counts the marks that were reached, and names the first that were not.
-func coverageText(what string, total int, missing []string) string {
+func coverageText(s *hunt.Summary, marks []runner.Mark) string {
+	var missing []string
+	for _, m := range marks {
+		if s.Reached[m.Name] == 0 {
+			missing = append(missing, m.Name)
+		}
+	}
+
 	const namedMax = 4
-	text := fmt.Sprintf("%d of %d %s", total-len(missing), total, what)
+	text := fmt.Sprintf("%d of %d error paths reached", len(marks)-len(missing), len(marks))
 	if len(missing) > 0 {
 		text += "; missing " + strings.Join(missing[:min(len(missing), namedMax)], ", ")
 	}

@@ -249,7 +249,6 @@ const (
 	MarkFetchedCorrupt
 	MarkFetchedForeign
 
-	// A new mark goes last, because the saved progress of a hunt counts pairs of marks by position.
 	MarkCount
 )
 

@@ -69,10 +69,8 @@ type Checkpoint struct {
 	FaultSeeds     map[string]uint64 `json:"fault_seeds"`     // in how many seeds each had an effect
 	// Reached counts the seeds for each name in Outcome.Reached. For simrun server hunt and simrun program hunt, those
 	// are the seeds that reached each error path, were vacuous for each reason, or left each situation unexercised.
-	Reached map[string]uint64 `json:"reached,omitempty"`
-	// MarkPairs has one byte per pair of coverage marks: the number of runs that reached both, capped at two.
-	MarkPairs []byte         `json:"mark_pairs"`
-	Recovery  RecoveryCounts `json:"recovery_ticks"` // the recovery times after healing
+	Reached  map[string]uint64 `json:"reached,omitempty"`
+	Recovery Recovery          `json:"recovery_ticks"` // the recovery times after healing
 	// TraceHashes has eight little-endian bytes per seed. The hunt's hash folds all of them in seed order, so it
 	// cannot be computed from one hash per shard.
 	TraceHashes []byte `json:"trace_hashes"`
@@ -86,15 +84,6 @@ const digestField = `,"digest":"`
 // sealed appends the digest field and the closing brace to the other JSON fields of a checkpoint.
 func sealed(fields []byte) []byte {
 	return fmt.Appendf(slices.Clip(fields), "%s%s\"}\n", digestField, hashText(digest.Finish(digest.Bytes(0, fields))))
-}
-
-// RecoveryCounts is a histogram of recovery times in ticks. RecoveryLine has their percentiles instead.
-type RecoveryCounts struct {
-	Counts       map[uint64]uint32 `json:"counts"`        // by ticks; large values are rounded up slightly
-	Max          uint64            `json:"max"`           // the longest recovery time
-	Nearest      uint64            `json:"nearest"`       // the time of the run that came closest to its deadline
-	NearestBound uint64            `json:"nearest_bound"` // the time that this run was allowed
-	NearestSeed  uint64            `json:"nearest_seed"`  // the seed of this run
 }
 
 // keeper maintains the checkpoint of a running shard.
@@ -242,16 +231,7 @@ func (c *Checkpoint) take(s *Summary) {
 	}
 	c.Marks, c.MarkSeeds = byName(check.MarkNames[:], s.MarkHits[:]), byName(check.MarkNames[:], s.MarkSeeds[:])
 	c.Faults, c.FaultSeeds = byName(scenario.FaultNames[:], s.FaultHits[:]), byName(scenario.FaultNames[:], s.FaultSeeds[:])
-	c.MarkPairs = s.pairs[:]
-	c.Recovery = RecoveryCounts{
-		Counts: map[uint64]uint32{}, Max: s.recovery.max,
-		Nearest: s.nearest.ticks, NearestBound: s.nearest.bound, NearestSeed: s.nearest.seed,
-	}
-	for b, n := range s.recovery.counts {
-		if n > 0 {
-			c.Recovery.Counts[bucketTop(b)] = n
-		}
-	}
+	c.Recovery = s.recovery
 }
 
 // addTo adds all counts to s. The trace hashes are left to the caller, because their order matters.
@@ -296,13 +276,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 			counts.to[i] += n
 		}
 	}
-	s.pairs.merge(c.MarkPairs)
-	for ticks, n := range c.Recovery.Counts {
-		s.recovery.counts[bucketOf(ticks)] += n
-		s.recovery.total += uint64(n)
-	}
-	s.recovery.max = max(s.recovery.max, c.Recovery.Max)
-	s.noteNearest(c.Recovery.NearestSeed, c.Recovery.Nearest, c.Recovery.NearestBound)
+	s.recovery.add(c.Recovery)
 	return nil
 }
 
@@ -369,8 +343,7 @@ func readCheckpoint(name string) (*Checkpoint, error) {
 	switch err := cut.Check(); {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", name, err)
-	case c.Shards == 0 || c.Seeds > cut.Shard.seeds(c.Wanted) || uint64(len(c.TraceHashes)) != 8*c.Seeds || uint64(len(c.Runs)) > c.Seeds ||
-		len(c.MarkPairs) > len(pairs{}):
+	case c.Shards == 0 || c.Seeds > cut.Shard.seeds(c.Wanted) || uint64(len(c.TraceHashes)) != 8*c.Seeds || uint64(len(c.Runs)) > c.Seeds:
 		return nil, fmt.Errorf("%s: it is damaged: its counts are inconsistent", name)
 	}
 	for i := range c.Runs { // The directory may have been copied from another machine.

@@ -605,7 +605,7 @@ func TestRecoveryInSummary(t *testing.T) {
 		return r
 	}})
 	l := s.Line().Recovery
-	if l != (RecoveryLine{Median: 50, P99: 99, Max: 100, Nearest: 50, NearestBound: 100, NearestSeed: 50}) {
+	if l != (Recovery{Max: 100, Nearest: 50, NearestBound: 100, NearestSeed: 50}) {
 		t.Errorf("recovery %+v", l)
 	}
 }

@@ -54,14 +54,11 @@ type Summary struct {
 
 	// MarkHits counts how often each coverage mark was reached, and MarkSeeds in how many seeds.
 	MarkHits, MarkSeeds [check.MarkCount]uint64
-	pairs               pairs
 	scenario            *sim.Scenario // Options.Scenario
 	// FaultHits counts how often each kind of fault took effect, and FaultSeeds in how many seeds.
 	FaultHits, FaultSeeds [scenario.FaultCount]uint64
 
-	recovery histogram
-	// nearest is the run that came closest to its recovery deadline.
-	nearest  struct{ seed, ticks, bound uint64 }
+	recovery Recovery
 	hash     uint64
 	earlier  struct{ real, cpu time.Duration } // spent by other processes
 	began    time.Time
@@ -86,12 +83,6 @@ type Totals struct {
 	// SearchCut counts the seeds in which the exhaustive linearizability search, which small histories get as a second
 	// check, gave up.
 	SearchCut uint64 `json:"seeds_search_cut"`
-	// LeaderChangedAgain counts the seeds in which the leader changed at least twice.
-	LeaderChangedAgain uint64 `json:"seeds_leader_changed_again"`
-	// SnapshotInstalled counts the seeds in which a snapshot was installed.
-	SnapshotInstalled uint64 `json:"seeds_snapshot_installed"`
-	// UnsyncedLost counts the seeds in which unsynced writes were lost.
-	UnsyncedLost uint64 `json:"seeds_unsynced_lost"`
 }
 
 // add adds the counts of other seeds.
@@ -104,9 +95,6 @@ func (t *Totals) add(u *Totals) {
 	t.UnknownOps += u.UnknownOps
 	t.Twice += u.Twice
 	t.SearchCut += u.SearchCut
-	t.LeaderChangedAgain += u.LeaderChangedAgain
-	t.SnapshotInstalled += u.SnapshotInstalled
-	t.UnsyncedLost += u.UnsyncedLost
 }
 
 func newSummary(o *Options) *Summary {
@@ -154,7 +142,6 @@ func (s *Summary) add(o *Outcome) {
 	if o.SearchCut {
 		s.SearchCut++
 	}
-	s.pairs.add(&o.Marks)
 	for i, n := range all.Marks {
 		if n > 0 {
 			s.MarkHits[i] += uint64(n)
@@ -167,35 +154,8 @@ func (s *Summary) add(o *Outcome) {
 			s.FaultSeeds[i]++
 		}
 	}
-	if o.LeaderChanges > 2 { // besides the first election, two or more
-		s.LeaderChangedAgain++
-	}
-	if o.SnapshotsInstalled > 0 {
-		s.SnapshotInstalled++
-	}
-	if o.UnsyncedLost > 0 {
-		s.UnsyncedLost++
-	}
 	if o.recovered() {
-		s.recovery.add(o.RecoveryTicks)
-		s.noteNearest(o.Seed, o.RecoveryTicks, o.RecoveryBoundTicks)
-	}
-}
-
-// noteNearest keeps the run that came closest to its recovery deadline. The lowest seed wins a tie.
-func (s *Summary) noteNearest(seed, ticks, bound uint64) {
-	n := &s.nearest
-	// a/b > c/d without fractions.
-	if a, b := ticks*n.bound, n.ticks*bound; bound > 0 && (n.bound == 0 || a > b || (a == b && seed < n.seed)) {
-		n.seed, n.ticks, n.bound = seed, ticks, bound
-	}
-}
-
-// recoveryLine summarizes the recovery times.
-func (s *Summary) recoveryLine() RecoveryLine {
-	return RecoveryLine{
-		Median: s.recovery.percentile(50), P99: s.recovery.percentile(99), Max: s.recovery.max,
-		Nearest: s.nearest.ticks, NearestBound: s.nearest.bound, NearestSeed: s.nearest.seed,
+		s.recovery.add(Recovery{Max: o.RecoveryTicks, Nearest: o.RecoveryTicks, NearestBound: o.RecoveryBoundTicks, NearestSeed: o.Seed})
 	}
 }
 
@@ -312,24 +272,34 @@ type SummaryLine struct {
 	Marks       map[string]uint64 `json:"marks"`         // how often each coverage mark was reached
 	MarkSeeds   map[string]uint64 `json:"mark_seeds"`    // in how many seeds each was reached
 	MarksAtZero []string          `json:"marks_at_zero"` // the marks that were never reached
-	// MarkPairs is the number of distinct pairs of coverage marks that occurred together in a run. NewMarkPairs is the
-	// expected number of new pairs in the next run.
-	MarkPairs    uint64  `json:"mark_pairs"`
-	NewMarkPairs float64 `json:"new_mark_pairs"`
 
 	Faults map[string]uint64 `json:"faults"` // how often each fault had an effect
 
-	Recovery RecoveryLine `json:"recovery_ticks"` // the recovery times after healing
+	Recovery Recovery `json:"recovery_ticks"` // the recovery times after healing
 }
 
-// RecoveryLine summarizes how many ticks clusters took to recover after fault injection stopped.
-type RecoveryLine struct {
-	Median       uint64 `json:"median"`        // the median recovery time
-	P99          uint64 `json:"p99"`           // the 99th percentile
+// Recovery summarizes how many ticks clusters took to recover after fault injection stopped.
+type Recovery struct {
 	Max          uint64 `json:"max"`           // the longest
 	Nearest      uint64 `json:"nearest"`       // the time of the run that came closest to its deadline
 	NearestBound uint64 `json:"nearest_bound"` // the time that this run was allowed
 	NearestSeed  uint64 `json:"nearest_seed"`  // the seed of this run
+}
+
+// add adds the times of other runs. If two runs came equally close to their deadlines, the lower seed is kept.
+func (r *Recovery) add(other Recovery) {
+	r.Max = max(r.Max, other.Max)
+	if other.NearestBound == 0 {
+		return
+	}
+
+	// Compare the shares Nearest/NearestBound without fractions.
+	theirs, ours := other.Nearest*r.NearestBound, r.Nearest*other.NearestBound
+	if r.NearestBound == 0 || theirs > ours || (theirs == ours && other.NearestSeed < r.NearestSeed) {
+		r.Nearest = other.Nearest
+		r.NearestBound = other.NearestBound
+		r.NearestSeed = other.NearestSeed
+	}
 }
 
 // Line returns the outcome as a line of --json.
@@ -361,11 +331,9 @@ func (s *Summary) HuntLine() HuntLine {
 // Line returns the summary as a line of --json.
 func (s *Summary) Line() SummaryLine {
 	l := SummaryLine{
-		HuntLine: s.HuntLine(), Checked: s.Checked, Recovery: s.recoveryLine(),
+		HuntLine: s.HuntLine(), Checked: s.Checked, Recovery: s.recovery,
 		Marks: map[string]uint64{}, MarkSeeds: map[string]uint64{}, MarksAtZero: s.MarksAtZero(), Faults: map[string]uint64{},
 	}
-	l.MarkPairs, _ = s.pairs.seen()
-	l.NewMarkPairs = s.newPairs()
 	for i := range s.MarkHits {
 		l.Marks[check.MarkNames[i]] = s.MarkHits[i]
 		l.MarkSeeds[check.MarkNames[i]] = s.MarkSeeds[i]

@@ -263,7 +263,7 @@ func (s *Summary) faults() uint64 {
 	return n
 }
 
-// WriteText writes the summary with its estimates of coverage. It fits on a screen of 24 lines.
+// WriteText writes the summary with its coverage. It fits on a screen of 24 lines.
 func (s *Summary) WriteText(w io.Writer, st Style) error { return s.write(w, st, true) }
 
 // WriteBrief is like WriteText, but writes only what was run and what was found.
@@ -347,8 +347,6 @@ func (s *Summary) simulatorRows(row func(name, format string, args ...any), cove
 	if coverage {
 		row("recovery", "%s", s.recoveryText())
 	}
-	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
-		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
 	if text := s.drillsText(); text != "" {
 		row("drills", "%s", text)
 	}
@@ -359,26 +357,19 @@ func (s *Summary) simulatorRows(row func(name, format string, args ...any), cove
 	reached, missing := reachedText(scenario.FaultNames[:], s.FaultHits[:])
 	if coverage {
 		row("faults", "%s injected, %s kinds%s", humanize.Comma(int64(s.faults())), reached, missing)
-		s.coverageRows(row)
+		reached, missing = reachedText(check.MarkNames[:], s.MarkHits[:])
+		row("coverage", "%s marks reached%s", reached, missing)
 	} else {
 		row("faults", "%s injected, %s kinds", humanize.Comma(int64(s.faults())), reached)
 	}
 }
 
 func (s *Summary) recoveryText() string {
-	r := s.recoveryLine()
+	r := s.recovery
 	if r.NearestBound == 0 {
 		return "not measured in any run"
 	}
-	return fmt.Sprintf("median %d, p99 %d, max %d ticks; closest to its limit: %d of %d (seed %d)",
-		r.Median, r.P99, r.Max, r.Nearest, r.NearestBound, r.NearestSeed)
-}
-
-// coverageRows adds the estimates of what the seeds have covered.
-func (s *Summary) coverageRows(row func(name, format string, args ...any)) {
-	reached, missing := reachedText(check.MarkNames[:], s.MarkHits[:])
-	row("coverage", "%s marks reached%s", reached, missing)
-	row("mark pairs", "%s", s.pairsText())
+	return fmt.Sprintf("max %d ticks; closest to its limit: %d of %d (seed %d)", r.Max, r.Nearest, r.NearestBound, r.NearestSeed)
 }
 
 // runners describes the workers or shards that ran the seeds.

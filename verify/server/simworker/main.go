@@ -3,7 +3,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"testing"
 	"testing/cryptotest"
@@ -26,16 +25,9 @@ func main() {
 		engine.Serve(p, func() plan.Result {
 			cryptotest.SetGlobalRandom(t, p.Seed)
 			for _, l := range plan.Limits {
-				probe.Declare(l.Name, p.Lowered(l))
+				probe.Lower(l.Name, p.Lowered(l))
 			}
-
-			result := run(t, p)
-			for _, l := range plan.Limits {
-				if probe.Crossed(l.Name) {
-					fmt.Print(l.CrossedText())
-				}
-			}
-			return result
+			return run(t, p)
 		})
 	}}}, nil, nil)
 }

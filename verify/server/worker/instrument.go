@@ -138,7 +138,7 @@ func rewrite(name string, source []byte, limits map[string]plan.Limit) ([]byte, 
 			ast.Inspect(f.Body, r.visit)
 		}
 	}
-	r.insert(file.FileEnd, "\nvar _ = simprobe.Declare\n") // the file may have no other use for the import
+	r.insert(file.FileEnd, "\nvar _ = simprobe.Lower\n") // the file may have no other use for the import
 
 	slices.SortStableFunc(r.edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
 	var out []byte
@@ -171,7 +171,7 @@ func (r *rewriter) visit(n ast.Node) bool {
 	case *ast.CallExpr:
 		return !r.lowerMutated(n)
 	case *ast.BinaryExpr:
-		return !r.observe(n)
+		return !r.lowerCompared(n)
 	case *ast.Ident:
 		r.lower(n)
 	}
@@ -193,7 +193,7 @@ func (r *rewriter) lower(constant *ast.Ident) {
 }
 
 // lowerMutated rewrites e if it is mutant.Number[T](n, limit), and reports whether it is. Package mutation has then put the
-// limit's type there, and may have turned the comparison from which observe would take it into a call.
+// limit's type there, and may have turned the comparison from which lowerCompared would take it into a call.
 func (r *rewriter) lowerMutated(e *ast.CallExpr) bool {
 	generic, ok := e.Fun.(*ast.IndexExpr)
 	if !ok || types.ExprString(generic.X) != "mutant.Number" {
@@ -209,32 +209,17 @@ func (r *rewriter) lowerMutated(e *ast.CallExpr) bool {
 	return true
 }
 
-// observe rewrites e if it is a comparison with a limit on its right side, and reports whether it is.
-func (r *rewriter) observe(e *ast.BinaryExpr) bool {
-	if e.Op.Precedence() != token.EQL.Precedence() {
-		return false
-	}
-	var name string
-	for n := range ast.Preorder(e.Y) {
-		if id, ok := n.(*ast.Ident); ok {
-			name = cmp.Or(name, r.limits[id.Name].Name)
-		}
-	}
-	if name == "" {
+// lowerCompared rewrites e if it is a comparison whose right side is a limit, and reports whether it is. The limit then takes
+// the type of the left side.
+func (r *rewriter) lowerCompared(e *ast.BinaryExpr) bool {
+	constant, ok := e.Y.(*ast.Ident)
+	if !ok || r.limits[constant.Name].Name == "" || e.Op.Precedence() != token.EQL.Precedence() {
 		return false
 	}
 
-	_, direct := e.Y.(*ast.Ident)
-	if direct { // the constant takes the type of the left side
-		r.insert(e.Pos(), "simprobe.CompareValue(%q, ", name)
-	} else {
-		r.insert(e.Pos(), "simprobe.Compare(%q, ", name)
-	}
+	r.insert(e.Pos(), "simprobe.Compare(%q, ", r.limits[constant.Name].Name)
 	ast.Inspect(e.X, r.visit)
 	r.edits = append(r.edits, edit{e.OpPos, e.OpPos + token.Pos(len(e.Op.String())), ","})
-	if !direct {
-		ast.Inspect(e.Y, r.visit)
-	}
 	r.insert(e.End(), ") %s 0", e.Op)
 	return true
 }

@@ -13,8 +13,8 @@ import (
 func TestRewrite(t *testing.T) {
 	limits := map[string]plan.Limit{"most": {Name: "p.most", Type: "int64"}}
 	for statement, want := range map[string]string{
-		`if n >= most { g() }`:             `if simprobe.CompareValue("p.most", n , most) >= 0 { g() }`,
-		`_ = n < 2*most`:                   `_ = simprobe.Compare("p.most", n , 2*simprobe.Value[int64]("p.most", most)) < 0`,
+		`if n >= most { g() }`:             `if simprobe.Compare("p.most", n , most) >= 0 { g() }`,
+		`_ = n < 2*most`:                   `_ = n < 2*simprobe.Value[int64]("p.most", most)`,
 		`_ = T{most: x.most + most}`:       `_ = T{most: x.most + simprobe.Value[int64]("p.most", most)}`,
 		`_ = mutant.Number[uint](1, most)`: `_ = mutant.Number[uint](1, simprobe.Value[uint]("p.most", most))`,
 		`const c = most; var a [most]int`:  `const c = most; var a [most]int`,
@@ -38,11 +38,8 @@ func TestLimitsMatchTheProduct(t *testing.T) {
 	}
 
 	for _, l := range plan.Limits {
-		calls := func(function string) bool { return bytes.Contains(source, fmt.Appendf(nil, "%s(%q", function, l.Name)) }
-		if !calls("") {
+		if !bytes.Contains(source, fmt.Appendf(nil, "(%q", l.Name)) {
 			t.Errorf("no function uses %s; update plan/limits.go", l.Name)
-		} else if observed := calls("Compare") || calls("CompareValue"); observed == l.Unobserved {
-			t.Errorf("set Unobserved of %s to %t in plan/limits.go", l.Name, !observed)
 		}
 	}
 }

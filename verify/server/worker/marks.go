@@ -1,9 +1,6 @@
 package worker
 
-import (
-	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
-)
+import "github.com/seaworthy-raft/seaworthy/internal/engine/runner"
 
 // Marks are the coverage marks for the error paths of the runtime. A test requires one for each warning and error that
 // package server logs.
@@ -80,14 +77,4 @@ var Marks = []runner.Mark{
 	{Name: "catalog-rebuilt", Text: "the catalog cannot be read"},
 	{Name: "catalog-not-written", Text: "cannot save the catalog"},
 	{Name: "configure-slow", Text: "Configure is slow"},
-}
-
-// LimitMarks returns a mark for each limit whose crossing a run can observe.
-func LimitMarks() (marks []runner.Mark) {
-	for _, l := range plan.Limits {
-		if !l.Unobserved {
-			marks = append(marks, runner.Mark{Name: l.Name, Text: l.CrossedText()})
-		}
-	}
-	return marks
 }

@@ -4,7 +4,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/engine/runner"
@@ -34,7 +33,7 @@ func Build(ctx context.Context, tmp string, replace map[string]string) (*runner.
 	r, err := runner.Build(ctx, tools, tmp, "the server", "build", append(flags, link, workerPackage)...)
 	if err == nil {
 		r.ScratchRoot = plan.ScratchRoot()
-		r.Marks = slices.Concat(Marks, LimitMarks())
+		r.Marks = Marks
 		r.Debug = []string{"adaptivestackstart=0", "gcshrinkstackoff=1"} // stacks keep the size that the worker gives them
 	} else if strings.Contains(err.Error(), "simprobe.") {
 		err = fmt.Errorf("%w\na constant is used as another type than serversim/plan/limits.go gives it", err)
