@@ -8,12 +8,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// BenchmarkSimulation runs the scenario Bench with a new seed each time, and reports simulated seconds and deliveries
-// per second. It fails if too few client operations are acknowledged.
-func BenchmarkSimulation(b *testing.B) {
-	benchmarkSimulation(b, false)
-}
-
 // BenchmarkSeeds runs one seed after another, each with a scenario of its own, as simrun hunt does.
 func BenchmarkSeeds(b *testing.B) {
 	b.ReportAllocs()
@@ -26,18 +20,15 @@ func BenchmarkSeeds(b *testing.B) {
 	b.ReportMetric(float64(b.N)*1e9/float64(cpuNanos()-start), "seeds/cpu-s")
 }
 
-// BenchmarkSimulationChecksOff shows what the checks cost.
-func BenchmarkSimulationChecksOff(b *testing.B) {
-	benchmarkSimulation(b, true)
-}
-
-func benchmarkSimulation(b *testing.B, checksOff bool) {
+// BenchmarkSimulation runs the scenario Bench with a new seed each time, and reports simulated seconds and deliveries
+// per second. It fails if too few client operations are acknowledged.
+func BenchmarkSimulation(b *testing.B) {
 	b.ReportAllocs()
 	var nanos, deliveries, events, acknowledged, leaders uint64
 	start, startCPU := time.Now(), cpuNanos()
 	for i := range b.N {
 		s := scenario.Bench()
-		r := Run(&Options{Seed: uint64(i), Scenario: &s, ChecksOff: checksOff})
+		r := Run(&Options{Seed: uint64(i), Scenario: &s})
 		if r.Verdict != Passed {
 			b.Fatalf("seed %d: %v: %+v", i, r.Verdict, r.Failure)
 		}

@@ -55,7 +55,7 @@ const (
 
 // checkRest requires each running member to come to rest, one after another.
 func (d *driller) checkRest() {
-	if d.leader() < 0 || d.options.ChecksOff {
+	if d.leader() < 0 {
 		return
 	}
 

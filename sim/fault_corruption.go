@@ -218,9 +218,6 @@ func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *cor
 // the state remaining. It assumes that all links work, and that all replicas that can return are up.
 func (c *corruptionInjector) leavesElectableReplica(remaining *core.State) bool {
 	w := c.victim.w
-	if w.options.ChecksOff {
-		return false // only the checker knows what the other disks hold
-	}
 
 	// A standing says what a replica's disk holds, and whether the replica is up.
 	standings := w.checker.Standings()

@@ -77,7 +77,7 @@ func (l *diskLoss) begin() {
 	switch {
 	case len(kinds) == 0 || w.scenario.Replicas < 3:
 		return
-	case w.options.ChecksOff || w.options.ClientsOnly:
+	case w.options.ClientsOnly:
 		return // only the checker can tell when it is safe
 	case w.options.Disk != nil:
 		return // the simulator cannot change the contents of a user's disk

@@ -16,7 +16,7 @@ type invariants struct {
 // newInvariants asks the workload for its invariants.
 func (cm *clusterMonitor) newInvariants() {
 	v, ok := cm.workload.(Invariants)
-	if !ok || cm.options.ChecksOff || cm.options.ClientsOnly {
+	if !ok || cm.options.ClientsOnly {
 		return
 	}
 	all := v.Invariants()

@@ -354,7 +354,7 @@ func (t *shadowedStorage) Sync(upto uint64) error {
 		excessIO, leftovers := t.ioBudget.Check(t.log, t.own.(*wal.Log), t.memory)
 		t.h.failIf(propertyDiskWork, excessIO)
 		t.h.failIf(propertyLeftovers, leftovers)
-		if t.shortened && t.h.w.scenario.Journal && !t.h.w.options.ChecksOff {
+		if t.shortened && t.h.w.scenario.Journal {
 			t.tryRestart()
 		}
 	}

@@ -30,8 +30,6 @@ func snapshotIDOf(s *core.Snapshot) snapshotID { return snapshotID{s.EntryID, s.
 type storedSnapshots struct {
 	// unreleased is in order of index. It starts with the snapshot on the disk, or with the zero snapshotID.
 	unreleased []snapshotID
-	// submitted is the last snapshot that a write has added. It becomes the latest when that write completes.
-	submitted core.Snapshot
 	// added is set if a snapshot was added in the current event. checkAfterEvent then calls checkSnapshotCount.
 	added bool
 	// receivedIndex is the index of the last snapshot that came from a leader. compaction.go reads it.
@@ -49,7 +47,6 @@ type storedSnapshots struct {
 func newStoredSnapshots(old *storedSnapshots, s *core.Snapshot) storedSnapshots {
 	return storedSnapshots{
 		unreleased: append(old.unreleased[:0], snapshotIDOf(s)),
-		submitted:  *s,
 		restoring:  old.restoring[:0],
 	}
 }
@@ -73,7 +70,6 @@ func (s *storedSnapshots) add(snapshot *core.Snapshot) {
 		return // a later snapshot has overtaken it, and the storage drops it without a release
 	}
 	s.unreleased = append(s.unreleased, snapshotIDOf(snapshot))
-	s.submitted = *snapshot
 	s.added = true
 }
 

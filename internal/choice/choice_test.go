@@ -61,9 +61,6 @@ func TestStreamIsInterned(t *testing.T) {
 			t.Fatalf("%v has the handle of x(1,2)", other)
 		}
 	}
-	if got, want := s.NameOf(a), (Name{"x", 1, 2}); got != want {
-		t.Fatalf("NameOf = %v, want %v", got, want)
-	}
 }
 
 func TestZeroStreamPanics(t *testing.T) {

@@ -80,10 +80,6 @@ func TapeOf(decisions []Decision) (*Tape, error) {
 // Len returns the number of decisions on the tape.
 func (t *Tape) Len() int { return len(t.entries) }
 
-// Complete reports whether every decision of the run is on the tape, so that a replay can
-// tell where it leaves the tape.
-func (t *Tape) Complete() bool { return t.complete }
-
 // At returns decision i.
 func (t *Tape) At(i int) Decision {
 	e := t.entries[i]
@@ -153,16 +149,6 @@ func (t *Tape) Narrow(alternatives, gone int, of func(Name) bool) {
 		case v > gone:
 			e.value--
 		}
-	}
-}
-
-// DeleteBenign removes every benign decision. The tape then lists only what went wrong, and
-// replays as before.
-func (t *Tape) DeleteBenign() {
-	n := len(t.entries)
-	t.entries = slices.DeleteFunc(t.entries, func(e entry) bool { return e.value == 0 })
-	if len(t.entries) < n {
-		t.complete = false
 	}
 }
 

@@ -217,7 +217,7 @@ func TestEditingMovesNoOther(t *testing.T) {
 				d := tape.At(k)
 				want[d.Stream.A][d.Occurrence] = 0
 			}
-			switch rapid.IntRange(0, 3).Draw(t, "edit") {
+			switch rapid.IntRange(0, 2).Draw(t, "edit") {
 			case 0:
 				benign(i)
 				tape.SetBenign(i)
@@ -231,8 +231,6 @@ func TestEditingMovesNoOther(t *testing.T) {
 					benign(k)
 				}
 				tape.Delete(i, j)
-			case 3:
-				tape.DeleteBenign()
 			}
 			if tape.Len() == 0 {
 				break
@@ -256,7 +254,7 @@ func TestIncompleteTapeNoticesOtherAlternatives(t *testing.T) {
 	rec.Choose(b, 7)
 	tape := rec.Tape()
 	tape.Delete(0, 2)
-	if tape.Complete() {
+	if tape.complete {
 		t.Fatal("complete after a deletion")
 	}
 	rep := Replay(tape)
@@ -284,20 +282,6 @@ func TestReplayDoesNotFollowLaterEdits(t *testing.T) {
 	}
 	if got := walk(rep, 50); !reflect.DeepEqual(got, want) {
 		t.Fatal("the replay saw edits made after it began")
-	}
-}
-
-func TestDeleteBenignKeepsTheRun(t *testing.T) {
-	rec := NewRecording(5)
-	want := walk(rec, 500)
-	tape := rec.Tape()
-	faults := tape.Faults()
-	tape.DeleteBenign()
-	if tape.Len() != faults || tape.Complete() {
-		t.Fatalf("%d decisions left, want the %d that are not benign", tape.Len(), faults)
-	}
-	if got := walk(Replay(tape), 500); !reflect.DeepEqual(got, want) {
-		t.Fatal("the run changed")
 	}
 }
 
@@ -362,8 +346,8 @@ func TestTapeRoundTrip(t *testing.T) {
 		if err := json.Unmarshal(text, &back); err != nil {
 			t.Fatal(err)
 		}
-		if back.Len() != tape.Len() || back.Complete() != tape.Complete() {
-			t.Fatalf("%d decisions (complete: %t), want %d (%t)", back.Len(), back.Complete(), tape.Len(), tape.Complete())
+		if back.Len() != tape.Len() || back.complete != tape.complete {
+			t.Fatalf("%d decisions (complete: %t), want %d (%t)", back.Len(), back.complete, tape.Len(), tape.complete)
 		}
 		for i := range tape.Len() {
 			if back.At(i) != tape.At(i) {
@@ -532,7 +516,7 @@ func FuzzTape(f *testing.F) {
 		if err := back.UnmarshalBinary(again); err != nil {
 			t.Fatal(err)
 		}
-		if back.Len() != tape.Len() || back.Complete() != tape.Complete() {
+		if back.Len() != tape.Len() || back.complete != tape.complete {
 			t.Fatal("changed by writing and reading")
 		}
 		for i := range tape.Len() {

@@ -30,8 +30,6 @@ const (
 
 // Bank is a manifest with its patches.
 type Bank struct {
-	// Root is the root of the module that the patches are for.
-	Root string
 	Bugs []*Bug
 }
 
@@ -102,7 +100,7 @@ func Open(root, dir string) (*Bank, error) {
 	if err := strictjson.Unmarshal(text, &manifest); err != nil {
 		return nil, fmt.Errorf("%s: %w", manifestName, err)
 	}
-	b := &Bank{Root: root, Bugs: manifest.Rows}
+	b := &Bank{Bugs: manifest.Rows}
 	patches := map[string]bool{}
 	for _, r := range b.Bugs {
 		r.root = root

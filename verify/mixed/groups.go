@@ -241,27 +241,15 @@ func (c *hosts) restoreRemoved(g *group, members []*machine) {
 	c.open(g, members)
 }
 
-// replace restores a group from its own backup. A build without Replace removes the group first.
+// replace restores a group from its own backup.
 func (c *hosts) replace(g *group) procedure {
 	source := pick(c.operator, g.members)
 	members := c.drawMembers()
 	return procedure{fmt.Sprintf("replace %s with its backup on %s", g.name, names(members)), func() {
 		c.close(g, source)
-		supported := false
 		c.call(func(ctx context.Context, h Host) error {
-			var r replacer
-			r, supported = h.(replacer)
-			if !supported {
-				return nil
-			}
-			return r.Replace(ctx, g.name, bytes.NewReader(g.backup), peerAddresses(members)...)
+			return h.Replace(ctx, g.name, bytes.NewReader(g.backup), peerAddresses(members)...)
 		})
-
-		if supported {
-			c.open(g, members)
-			return
-		}
-		c.removeClosed(g)
-		c.restoreRemoved(g, members)
+		c.open(g, members)
 	}}
 }

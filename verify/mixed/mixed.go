@@ -42,6 +42,7 @@ type Host interface {
 	Drain(ctx context.Context, from string, to ...string) error
 	Remove(ctx context.Context, group string) error
 	Restore(ctx context.Context, group string, backup io.Reader, hosts ...string) error
+	Replace(ctx context.Context, group string, backup io.Reader, hosts ...string) error
 	Placement(ctx context.Context, hosts ...string) (map[string][]string, error)
 	Groups() []string
 	Shutdown(ctx context.Context) error
@@ -50,11 +51,6 @@ type Host interface {
 	Do(ctx context.Context, group string, cluster uint64, op, key, value string) (string, bool, error)
 	Backup(ctx context.Context, group string, cluster uint64) ([]byte, error)
 	Problems(ctx context.Context) map[string]string
-}
-
-// A replacer is a Host of v0.4.0 or later.
-type replacer interface {
-	Replace(ctx context.Context, group string, backup io.Reader, hosts ...string) error
 }
 
 // The properties that this package adds to those of package progsim.

@@ -41,13 +41,11 @@ func (c *hosts) livePast() {
 	time.Sleep(meetingTime)
 	c.install(away, installation{})
 
-	// Without a catalog, which came together with Replace, no other host remembers the group.
-	remembered := false
 	if removes {
 		fmt.Println("the operator removes", pastName)
 		c.at(witness, func(ctx context.Context, h Host) error { return h.Remove(ctx, pastName) })
 	} else {
-		remembered = c.restorePast(other, witness, backup)
+		c.restorePast(other, witness, backup)
 	}
 
 	for _, m := range without(c.machines, away) {
@@ -62,19 +60,16 @@ func (c *hosts) livePast() {
 		return err
 	})
 	time.Sleep(meetingTime)
-	c.endPast(away, old, removes, remembered && !reported)
+	c.endPast(away, old, removes, !reported)
 }
 
 // restorePast restores a backup on a host that has not heard of the old group, and then joins a witness of that group.
-// It reports whether the build has Replace.
-func (c *hosts) restorePast(fresh, witness *machine, backup []byte) (hasReplace bool) {
+func (c *hosts) restorePast(fresh, witness *machine, backup []byte) {
 	replaces := c.oneIn(2)
 	c.at(fresh, func(ctx context.Context, h Host) error {
-		r, ok := h.(replacer)
-		hasReplace = ok
-		if ok && replaces {
+		if replaces {
 			fmt.Println("the operator replaces", pastName)
-			return r.Replace(ctx, pastName, bytes.NewReader(backup), peerAddress(fresh))
+			return h.Replace(ctx, pastName, bytes.NewReader(backup), peerAddress(fresh))
 		}
 		fmt.Println("the operator restores", pastName)
 		return h.Restore(ctx, pastName, bytes.NewReader(backup), peerAddress(fresh))
@@ -84,11 +79,10 @@ func (c *hosts) restorePast(fresh, witness *machine, backup []byte) (hasReplace 
 		return err
 	})
 	time.Sleep(meetingTime)
-	return hasReplace
 }
 
 // endPast checks the property pastStaysPast at the host that has returned, and removes what is left of the name.
-// unannounced is set if the others knew of the old group, and have raised no alarm.
+// unannounced is set if the others have raised no alarm.
 func (c *hosts) endPast(returned *machine, old uint64, removed, unannounced bool) {
 	var serves bool
 	c.at(returned, func(_ context.Context, h Host) error {

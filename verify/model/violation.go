@@ -12,14 +12,6 @@ type Property struct {
 	Statement string
 }
 
-// Properties lists everything that is checked.
-var Properties = []*Property{
-	electionSafety, leaderAppendOnly, logMatching, leaderCompleteness, stateMachineSafety,
-	durableBeforeSent, durableBeforeElected, durableBeforeCommitted, readsCurrent, invariants, noPanic,
-	termRule, voteRule, appendRule, staleRule, quorumRule, membershipRule, transferRule,
-	inputsAccepted, restartable, hostContract,
-}
-
 // Violation is a property that does not hold, with the evidence.
 type Violation struct {
 	Property *Property

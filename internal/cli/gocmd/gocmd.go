@@ -34,10 +34,7 @@ type Package struct {
 	ImportPath, Dir, Export            string
 	GoFiles, TestGoFiles, XTestGoFiles []string
 	DepOnly                            bool
-	Module                             struct {
-		Path string
-		Main bool
-	}
+	Module                             struct{ Path string }
 }
 
 // List compiles and returns the packages that args select, each after all its dependencies.

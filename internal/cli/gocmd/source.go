@@ -17,13 +17,13 @@ import (
 // SourcePackage is part of the output of go list -test.
 type SourcePackage struct {
 	// ImportPath has the form "p [q.test]" for a package as the tests of q see it. ForTest is then q.
-	ImportPath, ForTest                string
-	Dir                                string
-	GoFiles, TestGoFiles, XTestGoFiles []string
-	ImportMap                          map[string]string
-	DepOnly                            bool
-	Module                             struct{ Main bool }
-	Error                              *struct{ Err string }
+	ImportPath, ForTest string
+	Dir                 string
+	GoFiles             []string
+	ImportMap           map[string]string
+	DepOnly             bool
+	Module              struct{ Main bool }
+	Error               *struct{ Err string }
 }
 
 // Source type-checks packages and their tests without compiling anything. It skips the function bodies of other
@@ -45,7 +45,7 @@ type checked struct {
 
 // LoadSource lists the packages that patterns select in dir, without cgo and with env added to the environment.
 func LoadSource(ctx context.Context, dir string, env []string, patterns ...string) (*Source, error) {
-	const fields = "-json=ImportPath,ForTest,Dir,GoFiles,TestGoFiles,XTestGoFiles,ImportMap,DepOnly,Module,Error"
+	const fields = "-json=ImportPath,ForTest,Dir,GoFiles,ImportMap,DepOnly,Module,Error"
 	args := append([]string{"list", "-e", "-pgo=off", "-deps", "-test", fields}, patterns...)
 	out, err := Run(ctx, dir, append([]string{"CGO_ENABLED=0"}, env...), args...)
 	if err != nil {

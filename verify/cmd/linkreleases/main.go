@@ -19,9 +19,9 @@ const usage = `usage: go run ./verify/cmd/linkreleases [-old COMMIT] [-new COMMI
 
 Writes the tests of the mixed-release simulation to ` + outDir + `. Run it in the
 root of the repository. The old build defaults to the latest release, and the new
-one to the working tree. Both must be v0.3.0 or later. For example:
+one to the working tree. Both must be v0.4.0 or later. For example:
 
-  go run ./verify/cmd/linkreleases -old v0.3.0
+  go run ./verify/cmd/linkreleases -old v0.10.0
   go run ./cmd/simrun program hunt ./` + outDir + ` --test TestGroups --seeds 100
 
 If git lacks the latest release, as in a shallow clone, the command says so, removes
