@@ -38,35 +38,19 @@ type LinkStatus struct {
 	// minutes, in parts per million.
 	ClockPPM int `json:"clock_ppm,omitempty"`
 	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the
-	// latest handshake. Build is empty if the peer speaks only version 1 of the peer protocol.
+	// latest handshake.
 	Build            string `json:"build,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
 }
 
 // LinkState is the state of the connection to a peer.
-type LinkState string
+type LinkState = transport.LinkState
 
 // The states of a link.
 const (
-	LinkIdle      LinkState = "idle"      // the peer's address is unknown
-	LinkDialing   LinkState = "dialing"   // a connection attempt is in progress
-	LinkConnected LinkState = "connected" // messages are being sent
-	LinkBackoff   LinkState = "backoff"   // the last attempt failed; waiting to retry
-	LinkClosed    LinkState = "closed"    // the server is closed
+	LinkIdle      = transport.LinkIdle      // "idle": the peer's address is unknown
+	LinkDialing   = transport.LinkDialing   // "dialing": a connection attempt is in progress
+	LinkConnected = transport.LinkConnected // "connected": messages are being sent
+	LinkBackoff   = transport.LinkBackoff   // "backoff": the last attempt failed; waiting to retry
+	LinkClosed    = transport.LinkClosed    // "closed": the server is closed
 )
-
-func linkStatusOf(k transport.LinkStatus) LinkStatus {
-	return LinkStatus{
-		Peer:                k.Peer,
-		Address:             k.Address,
-		State:               LinkState(k.State),
-		RoundTrip:           k.RoundTrip,
-		ElectionTicksWanted: k.ElectionTicksWanted,
-		Lost:                k.Lost,
-		Sent:                k.Sent,
-		Refused:             k.Refused,
-		ClockPPM:            k.ClockPPM,
-		Build:               k.Build,
-		SupportedVersion:    k.SupportedVersion,
-	}
-}

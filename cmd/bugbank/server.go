@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,15 +8,14 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt"
+	"github.com/seaworthy-raft/seaworthy/internal/hunt/pool"
 	"github.com/seaworthy-raft/seaworthy/verify/bugbank"
 	"github.com/seaworthy-raft/seaworthy/verify/patchset"
 	"github.com/seaworthy-raft/seaworthy/verify/server/worker"
@@ -127,53 +125,43 @@ func (o *serverOptions) measure(ctx context.Context, ids []string, builder patch
 		return err
 	}
 
-	queue := make(chan int, len(ids))
-	hunts := make([]chan serverHunt, len(ids))
-	for i := range ids {
-		queue <- i
-		hunts[i] = make(chan serverHunt, 1)
-	}
-	close(queue)
-
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for range min(cmp.Or(o.jobs, runtime.GOMAXPROCS(0)), len(ids)) {
-		workers.Go(func() {
-			for i := range queue {
-				result, err := set.Hunt(ctx, i, o.base, o.cpu)
-				hunts[i] <- serverHunt{result, err}
-			}
-		})
-	}
-	return o.report(ctx, ids, hunts, out)
+	return o.huntAll(ctx, ids, set, out)
 }
 
-// report writes each result when it arrives. A patch that does not compile is an error, but the other hunts continue.
-func (o *serverOptions) report(ctx context.Context, ids []string, hunts []chan serverHunt, out io.Writer) error {
+// huntAll writes each result when it arrives. A patch that does not compile is an error, but the other hunts continue.
+func (o *serverOptions) huntAll(ctx context.Context, ids []string, set *patchset.Set, out io.Writer) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+
 	var problems []error
 	missed := 0
 	failsClean := map[uint64]bool{}
-	for i, id := range ids {
-		hunt := <-hunts[i]
+	pool.Run(ctx, pool.Options{Workers: o.jobs, Jobs: uint64(len(ids))}, func(n uint64) (h serverHunt) {
+		h.result, h.err = set.Hunt(ctx, int(n), o.base, o.cpu)
+		return h
+	}, func(n uint64, h serverHunt) (more bool) {
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return false
 		}
-		if hunt.err != nil {
-			problems = append(problems, fmt.Errorf("%s: %w", id, hunt.err))
-			continue
+		if h.err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", ids[n], h.err))
+			return true
 		}
 
-		if err := o.write(out, newServerLine(id, hunt.result)); err != nil {
-			return err
+		if err := o.write(out, newServerLine(ids[n], h.result)); err != nil {
+			stop(err)
+			return false
 		}
-		if !hunt.result.Found {
+		if !h.result.Found {
 			missed++
 		}
-		for _, seed := range hunt.result.FailsClean {
+		for _, seed := range h.result.FailsClean {
 			failsClean[seed] = true
 		}
+		return true
+	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 
 	if missed > 0 {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -203,11 +204,6 @@ func waitWhenFull(ctx context.Context, engine io.Closer, waiting *atomic.Bool, l
 			logger.Error("the disk is full; the store cannot save, and will stop applying commands unless space is freed")
 			logged = time.Now()
 		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(200 * time.Millisecond):
-			return true
-		}
+		return ctxtime.Sleep(ctx, 200*time.Millisecond)
 	})
 }

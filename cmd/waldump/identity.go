@@ -37,32 +37,18 @@ func checkLogID(path string) (*wal.Verdict, error) {
 	}
 	defer dir.Close()
 
-	var probe idProbe
+	var probe logtail.Probe
 	_, err = wal.New(logtail.Dir{Dir: dir, Journal: &probe}, wal.Options{}).Open()
-	if !errors.Is(err, errProbed) {
+	if !errors.Is(err, logtail.ErrProbed) {
 		return nil, nil // wal.Verify reports why
 	}
 
-	found := hex.EncodeToString(probe.life[:])
+	found := hex.EncodeToString(probe.Life[:])
 	named := readIdentity(data).LogID
-	if named == "" || named == found || probe.life == (wal.Life{}) { // an empty log has no ID
+	if named == "" || named == found || probe.Life == (logtail.Life{}) { // an empty log has no ID
 		return nil, nil
 	}
 	next := fmt.Sprintf("put the replica's own log back. This one belongs to another data directory: its ID is %s, and "+
 		"replica.json names %s", found, named)
 	return &wal.Verdict{Start: wal.StartRefuses, Next: next}, nil
-}
-
-// An idProbe ends the recovery of a log as soon as that has read its ID.
-type idProbe struct {
-	logtail.Journal
-	life wal.Life
-}
-
-var errProbed = errors.New("probed")
-
-// Recover implements logtail.Journal.
-func (p *idProbe) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
-	p.life = wal.Life(life)
-	return 0, nil, errProbed
 }

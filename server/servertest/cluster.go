@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -66,9 +67,7 @@ func (c Cluster) Do(ctx context.Context, bytes []byte, read bool) ([]byte, error
 				return r.Reply, err
 			}
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, retryPause) {
 			return nil, ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
@@ -157,10 +158,8 @@ func (w *Workload) NextWrite(ctx context.Context, t time.Duration) (time.Duratio
 		if end, err := w.firstWrite(t); end > 0 || err != nil {
 			return end - t, err
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, 5*time.Millisecond) {
 			return 0, fmt.Errorf("no write since %v: %w", t, ctx.Err())
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

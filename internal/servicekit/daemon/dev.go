@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/connlimit"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/origin"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/secrets"
@@ -162,10 +163,8 @@ func (d *devCluster) leader(ctx context.Context) (core.ReplicaID, error) {
 			}
 		}
 		d.mu.Unlock()
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, 10*time.Millisecond) {
 			return 0, errors.New("stopped before there was a leader")
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

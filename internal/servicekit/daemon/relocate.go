@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/address"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -27,10 +28,8 @@ const relocateInterval = time.Second
 //   - With TLS, peers refuse a certificate for an address that is not the member's. The token authorizes the update.
 func (p *Process) relocate(ctx context.Context, self node.Member, join []string, logger *slog.Logger) {
 	for {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, relocateInterval) {
 			return
-		case <-time.After(relocateInterval):
 		}
 		st, err := p.Replica.Status(ctx)
 		_, moving := p.Replica.Address()

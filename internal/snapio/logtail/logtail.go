@@ -49,3 +49,19 @@ var ErrJournaled = errors.New("wal: this log belongs to a host of several groups
 
 // Advice is the remedy for ErrJournaled.
 const Advice = "start the group on its host and stop it cleanly"
+
+// A Probe is a Journal that ends the recovery of a log with ErrProbed as soon as that has read its ID, and before it has
+// changed anything.
+type Probe struct {
+	Journal
+	Life Life
+}
+
+// ErrProbed means that a Probe has received the log's ID.
+var ErrProbed = errors.New("probed")
+
+// Recover implements Journal.
+func (p *Probe) Recover(life Life) (uint64, *Tail, error) {
+	p.Life = life
+	return 0, nil, ErrProbed
+}

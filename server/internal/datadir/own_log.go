@@ -34,29 +34,15 @@ func (d *Dir) checkLogFiles() error {
 		return nil
 	}
 
-	var probe idProbe
+	var probe logtail.Probe
 	_, err := wal.New(logtail.Dir{Dir: d.files, Journal: &probe}, wal.Options{}).Open()
-	if !errors.Is(err, errProbed) {
+	if !errors.Is(err, logtail.ErrProbed) {
 		return RefuseDamaged(err)
 	}
-	if probe.life == (wal.Life{}) { // the log is empty, which recovery refuses with a better message
+	if probe.Life == (logtail.Life{}) { // the log is empty, which recovery refuses with a better message
 		return nil
 	}
-	return d.checkLog(probe.life)
-}
-
-// An idProbe ends the recovery of a log as soon as that has read its ID, and before it has changed anything.
-type idProbe struct {
-	logtail.Journal
-	life wal.Life
-}
-
-var errProbed = errors.New("probed")
-
-// Recover implements logtail.Journal.
-func (p *idProbe) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
-	p.life = wal.Life(life)
-	return 0, nil, errProbed
+	return d.checkLog(wal.Life(probe.Life))
 }
 
 // checkedStorage is a storage that opens only if it is the directory's own.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system/ctxtime"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/statuspage"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/node/web"
@@ -99,10 +100,8 @@ func (h *Handler) events(q *web.Request) error {
 		if _, err := fmt.Fprintf(q.W, "data: %s\n\n", text); err != nil || out.Flush() != nil {
 			return nil
 		}
-		select {
-		case <-q.Context().Done():
+		if !ctxtime.Sleep(q.Context(), eventInterval) {
 			return nil
-		case <-time.After(eventInterval):
 		}
 	}
 	return nil
