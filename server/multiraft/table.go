@@ -14,8 +14,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/journal"
-	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
 	"github.com/seaworthy-raft/seaworthy/internal/host/serverenv"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft/internal/addrs"
@@ -308,7 +308,7 @@ func (t *table) reserve() error {
 		return fmt.Errorf("%w: %s holds %d groups, which is the limit; add a host, or remove groups", ErrFull,
 			t.address, GroupsMax)
 	}
-	if need, limit := (t.replicas+1)*descriptorsPerGroup+descriptorsSpare, resources.DescriptorsMax(); need > limit {
+	if need, limit := (t.replicas+1)*descriptorsPerGroup+descriptorsSpare, system.DescriptorsMax(); need > limit {
 		return fmt.Errorf("%w: %s needs %d file descriptors for another group, and may open %d; raise that limit "+
 			"(ulimit -n)", ErrFull, t.address, need, limit)
 	}

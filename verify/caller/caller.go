@@ -1,5 +1,10 @@
-// Package caller decides what the answer to a write claims about its effect, on each protocol. The workloads of nemesis
-// and of the server simulation record these claims, and their judges check them.
+// Package caller has what the clients of nemesis and of the server simulation share.
+//
+// An [Outcome] is what the answer to a write claims about its effect, on each protocol. The workloads record these claims,
+// and their judges check them.
+//
+// In a [Contest], clients contend for a native lock and for one built from Redis commands. A [Ledger] checks mutual
+// exclusion and the order of fencing tokens.
 package caller
 
 import (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/respclient"
-	"github.com/seaworthy-raft/seaworthy/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/verify/caller"
 )
 
 // LockTally counts how often locks were held.
@@ -21,11 +21,11 @@ type LockTally struct {
 const lockTTL = 2 * time.Second
 
 // newContest prepares the clients that contend for locks. Their clock is that of work.
-func (r *run) newContest(ctx context.Context, work *Workload) *lockload.Contest {
+func (r *run) newContest(ctx context.Context, work *Workload) *caller.Contest {
 	addresses, redis := r.cluster.Addresses(), r.cluster.RedisAddresses()
-	return &lockload.Contest{
+	return &caller.Contest{
 		Name: "nemesis", TTL: lockTTL, Now: work.Now, Dial: lossyDial,
-		NewClient: func(dial lockload.DialFunc) (*client.Client, error) {
+		NewClient: func(dial caller.DialFunc) (*client.Client, error) {
 			return client.New(client.Config{Addresses: addresses, Dial: dial})
 		},
 		NewRedis: func() *respclient.Conn { return newRedisClient(ctx, redis) },
@@ -37,7 +37,7 @@ func (r *run) newContest(ctx context.Context, work *Workload) *lockload.Contest 
 }
 
 // checkLocks adds the holds of the locks to the report, and checks them.
-func (r *run) checkLocks(c *lockload.Contest) error {
+func (r *run) checkLocks(c *caller.Contest) error {
 	r.report.Locks.Native += c.Native.Len()
 	r.report.Locks.Lost += int(c.Lost.Load())
 	r.report.Locks.Redis += c.Redis.Len()

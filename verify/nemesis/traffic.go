@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
-	"github.com/seaworthy-raft/seaworthy/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/verify/caller"
 )
 
 // traffic holds all the clients of a run: those of HTTP, those of Redis, and those that contend for locks.
 type traffic struct {
 	work   Workload
 	redis  redisWork
-	locks  *lockload.Contest
+	locks  *caller.Contest
 	stop   chan struct{}
 	cancel context.CancelFunc
 	done   chan error

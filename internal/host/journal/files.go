@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
 	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 	"github.com/seaworthy-raft/seaworthy/internal/snapio/logtail"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -19,7 +18,7 @@ func (d scarceDir) Create(name string) (vfs.File, error) { return scarce(d.Dir.C
 func (d scarceDir) Open(name string) (vfs.File, error)   { return scarce(d.Dir.Open(name)) }
 
 func scarce(f vfs.File, err error) (vfs.File, error) {
-	if resources.OutOfDescriptors(err) {
+	if system.OutOfDescriptors(err) {
 		err = fmt.Errorf("%w: %w", vfs.ErrFull, err)
 	}
 	return f, err

@@ -4,7 +4,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
@@ -21,7 +20,7 @@ func (OS) OpenLog(path string) (LogDir, error) {
 }
 
 // DiskFree implements System.
-func (OS) DiskFree(path string) int64 { return resources.DiskFree(path) }
+func (OS) DiskFree(path string) int64 { return DiskFree(path) }
 
 // SegmentBytes implements System.
 func (OS) SegmentBytes() int64 { return 0 }

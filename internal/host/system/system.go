@@ -1,5 +1,6 @@
 // Package system is what a replica needs from the machine that holds its data directory: files and a clock. Tests and
 // simulations mount another implementation at a directory, so that the code that starts the replica needs no change.
+// The package also reports the operating system's limits on disk space and file descriptors.
 package system
 
 import (

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 )
 
 // Max returns the number of client connections that the process's descriptor limit leaves after a reserve.
 func Max() int {
-	all := resources.DescriptorsMax()
+	all := system.DescriptorsMax()
 	return max(all-64-min(all/8, 1024), 8)
 }
 

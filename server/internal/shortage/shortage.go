@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/cause"
-	"github.com/seaworthy-raft/seaworthy/internal/host/resources"
+	"github.com/seaworthy-raft/seaworthy/internal/host/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -126,7 +126,7 @@ func (d *Dir) retry(space bool, op func() error) (err error) {
 	for pause := Retry(0); ; pause = Retry(pause) {
 		err = op()
 		kind := overwrite
-		if resources.OutOfDescriptors(err) {
+		if system.OutOfDescriptors(err) {
 			kind = descriptors
 		} else if !space || !errors.Is(err, vfs.ErrFull) {
 			return err

@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/verify/caller"
 )
 
 // election is two clients that campaign, and one that observes them.
@@ -22,7 +22,7 @@ type election struct {
 	client  *goClient
 	key     string
 	ttl     time.Duration
-	terms   lockload.Ledger
+	terms   caller.Ledger
 	// The workload's lock guards observed, the number of the key's changes that the observer has passed, and sees.
 	observed int
 	sees     string
@@ -33,7 +33,7 @@ func (l *workload) startElection(ctx context.Context, h *history, c *goClient) {
 	if l.world.Plan.Seed%3 != 1 {
 		return
 	}
-	e := &election{workload: l, history: h, client: c, key: lockload.KeyPrefix + h.cluster.Name + ":election",
+	e := &election{workload: l, history: h, client: c, key: caller.LockKeyPrefix + h.cluster.Name + ":election",
 		ttl: time.Duration(900+l.world.NewRandom().IntN(1000)) * time.Millisecond}
 	l.mu.Lock()
 	l.elections = append(l.elections, e)
@@ -74,7 +74,7 @@ func (e *election) campaign(ctx context.Context, name string) {
 
 // lead holds office for a while, or until the term's context ends.
 func (e *election) lead(term context.Context, l *client.Lock, name string, length time.Duration) {
-	hold := lockload.Hold{Client: name, Token: l.Token(), From: e.world.Now(), Until: -1}
+	hold := caller.Hold{Client: name, Token: l.Token(), From: e.world.Now(), Until: -1}
 	holder, err := e.client.Holder(term, e.key)
 	if err == nil && term.Err() == nil && string(holder.Value) != name && !e.history.cluster.Ended() {
 		e.world.Fail(plan.MutualExclusion, fmt.Sprintf("the %s candidate leads, but the holder is %q", name, holder.Value))
@@ -134,7 +134,7 @@ func (e *election) settled() error {
 func (c *goClient) tryLock(u *user) {
 	ctx, cancel := context.WithTimeout(u.world.Context(), 3*time.Second)
 	defer cancel()
-	key, options := fmt.Sprint(lockload.KeyPrefix, u.history.cluster.Name, ":", u.Random.Uint32()), client.LockOptions{TTL: time.Second}
+	key, options := fmt.Sprint(caller.LockKeyPrefix, u.history.cluster.Name, ":", u.Random.Uint32()), client.LockOptions{TTL: time.Second}
 	tried := u.world.Now()
 	l, err := c.TryLock(ctx, key, options)
 	expect := func(ok bool, what string, err error) {

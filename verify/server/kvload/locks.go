@@ -16,12 +16,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/respclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
 
 func isLock(key string) bool {
-	return strings.HasPrefix(key, lockload.KeyPrefix) || strings.HasPrefix(key, kvapi.TicketPrefix)
+	return strings.HasPrefix(key, caller.LockKeyPrefix) || strings.HasPrefix(key, kvapi.TicketPrefix)
 }
 
 // startLocks lets clients contend for locks in every third run. The other runs keep their idle periods.
@@ -30,10 +30,10 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		return
 	}
 	random := l.world.NewRandom()
-	contest := &lockload.Contest{
+	contest := &caller.Contest{
 		Name: h.cluster.Name, TTL: time.Duration(500+random.IntN(1500)) * time.Millisecond,
 		Now: l.world.Now, Valid: func() bool { return !h.cluster.Ended() }, Dial: h.cluster.Dial,
-		NewClient: func(dial lockload.DialFunc) (*client.Client, error) {
+		NewClient: func(dial caller.DialFunc) (*client.Client, error) {
 			return client.New(client.Config(l.world.ClientConfig(dial, simclient.Addresses()...)))
 		},
 		NewRedis: func() *respclient.Conn { return &l.newUser(h, "").Redis },
@@ -75,7 +75,7 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 
 // jumpQueue ignores the queue, and tries to take the native lock as soon as it is released. Its write then races with the
 // first waiter, which the same release has woken. It ignores errors, because checkTakeovers reads the state's changes.
-func jumpQueue(ctx context.Context, contest *lockload.Contest) {
+func jumpQueue(ctx context.Context, contest *caller.Contest) {
 	c, err := contest.NewClient(contest.Dial)
 	if err != nil {
 		return // Contest.Run reports the same error
@@ -126,7 +126,7 @@ func (l *workload) takeFreeLock(h *history) error {
 
 // checkTakeovers checks that the native lock passes to another holder only after its key was deleted or has expired. The
 // key's value identifies the holder. The ledger misses a takeover if the first holder never learns that it had the lock.
-func (l *workload) checkTakeovers(h *history, contest *lockload.Contest) error {
+func (l *workload) checkTakeovers(h *history, contest *caller.Contest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := contest.NativeKey()
@@ -147,8 +147,8 @@ func (l *workload) checkTakeovers(h *history, contest *lockload.Contest) error {
 }
 
 // checkOrder checks that no client has overtaken a waiter whose ticket was in the queue before the client arrived.
-func (l *workload) checkOrder(h *history, contest *lockload.Contest) error {
-	holds := map[uint64]lockload.Hold{}
+func (l *workload) checkOrder(h *history, contest *caller.Contest) error {
+	holds := map[uint64]caller.Hold{}
 	for _, hold := range contest.Native.Holds() {
 		holds[hold.Token] = hold
 	}

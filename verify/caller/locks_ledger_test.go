@@ -1,4 +1,4 @@
-package lockload
+package caller
 
 import (
 	"strings"

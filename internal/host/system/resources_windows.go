@@ -1,4 +1,4 @@
-package resources
+package system
 
 import (
 	"math"

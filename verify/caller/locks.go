@@ -1,4 +1,4 @@
-package lockload
+package caller
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// KeyPrefix begins every key of this workload.
-const KeyPrefix = "lock:"
+// LockKeyPrefix begins every key of a Contest.
+const LockKeyPrefix = "lock:"
 
 // Contest is the contention for the two locks of one cluster history.
 type Contest struct {
@@ -93,7 +93,7 @@ func (c *Contest) Attempt(ctx context.Context, wait bool, timeout time.Duration)
 }
 
 // NativeKey returns the name of the native lock.
-func (c *Contest) NativeKey() string { return KeyPrefix + c.Name + ":native" }
+func (c *Contest) NativeKey() string { return LockKeyPrefix + c.Name + ":native" }
 
 // blamesQuota returns err if that says that the store is full, which must not stop a lock.
 func blamesQuota(err error) error {
@@ -254,7 +254,7 @@ func (l *link) heal() {
 	l.cut.Store(false)
 }
 
-var errCut = errors.New("lockload: this client is partitioned")
+var errCut = errors.New("this client is partitioned")
 
 func (l *link) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if l.down() {
@@ -299,7 +299,7 @@ const (
 func (c *Contest) contendThroughRedis(ctx context.Context, name string, scripts bool) {
 	redis := c.NewRedis()
 	defer redis.Close()
-	key, millis := KeyPrefix+c.Name+":redis", fmt.Sprint(c.TTL.Milliseconds())
+	key, millis := LockKeyPrefix+c.Name+":redis", fmt.Sprint(c.TTL.Milliseconds())
 	for c.Pause(ctx) {
 		owner := fmt.Sprintf("%016x", rand.Uint64())
 		acquire, release := []string{"SET", key, owner, "NX", "PX", millis}, []string{"DELEX", key, "IFEQ", owner}

@@ -1,6 +1,4 @@
-// Package lockload is the lock workload of nemesis and of the server simulation. Clients contend for a native lock and
-// for one built from Redis commands, and a [Ledger] checks mutual exclusion and the order of fencing tokens.
-package lockload
+package caller
 
 import (
 	"cmp"

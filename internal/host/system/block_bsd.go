@@ -1,6 +1,6 @@
 //go:build darwin || freebsd
 
-package resources
+package system
 
 import "syscall"
 

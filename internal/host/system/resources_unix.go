@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd
 
-package resources
+package system
 
 import (
 	"math"

@@ -1,5 +1,4 @@
-// Package resources reports the operating system's limits on disk space and file descriptors.
-package resources
+package system
 
 import (
 	"errors"

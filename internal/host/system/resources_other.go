@@ -1,6 +1,6 @@
 //go:build !(linux || darwin || freebsd || windows)
 
-package resources
+package system
 
 import "math"
 
