@@ -27,6 +27,7 @@ run_rows() {
 		)
 		status=$?
 		set -e
+		[ $status != 130 ] || return 130 # simrun catches Ctrl-C, so bash would continue
 		[ $status = 0 ] || failed+=" $name"
 	done
 
