@@ -25,7 +25,7 @@ func TestAHuntHasEveryLongPlanAmongItsShortOnes(t *testing.T) {
 			t.Fatalf("seed %d has the plan %+v (%v), want %+v", seed, p, err, want)
 		}
 	}
-	if long != 40 || repeated != 2 || sessions < 8 {
+	if long != 40 || repeated != 2 || sessions != 7 { // three of the ten multiples of 37 have long runs
 		t.Errorf("400 seeds have %d long runs, of which a hunt repeats %d, and %d with sessions", long, repeated, sessions)
 	}
 }
