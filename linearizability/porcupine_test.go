@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -138,5 +139,37 @@ func TestFromPorcupineGivesNoVerdictAfterAnError(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.says) || r.Verdict != linearizability.Unknown {
 			t.Errorf("got %v, %v; want an error with %q", r.Verdict, err, c.says)
 		}
+	}
+}
+
+// Porcupine checks a reset in the partition of each key. Checking it in only one would accept the last answer.
+func TestFromPorcupineRefusesAnOperationInSeveralPartitions(t *testing.T) {
+	m := counters
+	m.Partition = func(history []porcupine.Operation) (parts [][]porcupine.Operation) {
+		for _, key := range []string{"a", "b"} {
+			part := slices.DeleteFunc(slices.Clone(history), func(op porcupine.Operation) bool { return op.Input != key && op.Input != "reset" })
+			parts = append(parts, part)
+		}
+		return parts
+	}
+	m.Step = func(state, input, output any) (bool, any) {
+		if input == "reset" {
+			return true, 0
+		}
+		return counters.Step(state, input, output)
+	}
+
+	var h linearizability.History
+	for i, op := range [][2]string{{"a", "1"}, {"b", "1"}, {"reset", "ok"}, {"b", "2"}} {
+		id := h.Call(0, 0, []byte(op[0]))
+		h.Return(id, 0, []byte(op[1]))
+		h.Wrote(id, uint64(i)+1)
+	}
+	c := linearizability.NewChecker(linearizability.FromPorcupine(m, decodeCounter))
+	if r, err := c.Points(&h); err == nil || !strings.Contains(err.Error(), "into one partition") {
+		t.Errorf("Points returns %v, %v", r.Verdict, err)
+	}
+	if r, err := c.Whole(&h, 100); err == nil || !strings.Contains(err.Error(), "into one partition") {
+		t.Errorf("Whole returns %v, %v", r.Verdict, err)
 	}
 }
