@@ -41,7 +41,8 @@ type Env struct {
 	SnapshotDropsStart bool
 	// Log is the queue of the server's log, which its front ends share. server.Start sets it.
 	Log *logqueue.Queue
-	// Logger and TrustNetwork are those of the configuration, for package serverkit. server.Start sets them.
+	// Logger and TrustNetwork are those of the configuration, for package serverkit. server.Start sets them. A replica with a
+	// Seat does not trust the network.
 	Logger       *slog.Logger
 	TrustNetwork bool
 	// Secrets and DialTLS, if not nil, report on the files of serverkit.MutualTLS, and dial with them.
