@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/session/once"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/backupfile"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
@@ -58,14 +59,20 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 // Restore method reads. last is the last entry that the snapshot covers, and logTime the log time, in ticks, from which
 // the new cluster continues. The caller must verify the bytes; an error from snapshot leaves dir empty.
 //
-// The new cluster may have either value of Config.Sessions. So a cluster adopts sessions by importing the end of its own backup;
-// see [BackupInfo].
+// The new cluster may have either value of Config.Sessions, and Import drops the sessions that a snapshot has. So a cluster adopts
+// sessions, or gives them up, by importing the end of its own backup; see [BackupInfo].
 func Import(dir string, cluster core.ClusterID, first core.Member, last core.EntryID, logTime uint64, snapshot io.Reader) error {
 	if last.Index == 0 || last.Term == 0 || max(uint64(last.Index), uint64(last.Term), logTime) > importedMax {
 		return fmt.Errorf("server: cannot import a snapshot of entry %v at log time %d: index and term must be at "+
 			"least 1, and no number may exceed 2^55", last, logTime)
 	}
-	return datadir.Restore(dir, cluster, first, &datadir.Source{Last: last, Time: logTime, Data: snapshot})
+
+	// Without Config.Sessions, the state machine would take the sessions for the beginning of its state.
+	_, state, err := once.Split(snapshot)
+	if err != nil {
+		return fmt.Errorf("server: cannot import the snapshot: %w", err)
+	}
+	return datadir.Restore(dir, cluster, first, &datadir.Source{Last: last, Time: logTime, Data: state})
 }
 
 // importedMax keeps the index, the term and the log time from overflowing later.
@@ -79,7 +86,7 @@ type BackupInfo struct {
 	Last core.EntryID
 	// Time is the log time of that entry, in ticks.
 	Time uint64
-	// Bytes is the size of the state machine's snapshot, with which the backup ends.
+	// Bytes is the size of the snapshot with which the backup ends: the sessions, if the cluster has them, and the state machine's bytes.
 	Bytes uint64
 }
 

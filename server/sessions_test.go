@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 	"github.com/seaworthy-raft/seaworthy/internal/session/once"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -155,6 +156,38 @@ func TestSubmitOnceOutlastsAFailover(t *testing.T) {
 	})
 }
 
+// The first copy is applied, and its session is evicted before SubmitOnce sends the second one.
+func TestSessionEndedIsNotReturnedByTheCallThatTookEffect(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withSessions, func(c *Config) {
+			c.env.SessionLimits = &session.Limits{SessionsMax: 1, SessionBytesMax: 1 << 20, SessionTicks: 1 << 20}
+		})
+		id := l.openSession(follower)
+		release := make(chan struct{})
+		go leader.State(l.t.Context(), func(replica.StateMachine) { <-release }) // the leader commits, but never answers
+		time.Sleep(time.Millisecond)
+		result := make(chan error)
+		go func() {
+			_, err := l.incrementOnce(follower, id, 1)
+			result <- err
+		}()
+		time.Sleep(50 * time.Millisecond)
+		go leader.OpenSession(l.t.Context())
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(time.Second, func() { close(release) })
+		l.stop(leader.config.ID)
+
+		err := <-result
+		if n := l.get(follower, "n"); n != "1" || !errors.Is(err, ErrUnknown) || errors.Is(err, ErrSessionEnded) {
+			t.Errorf("n is %s, and the only call ends with %v", n, err)
+		}
+		if _, err := l.incrementOnce(follower, id, 1); !errors.Is(err, ErrSessionEnded) {
+			t.Errorf("the next call ends with %v", err)
+		}
+	})
+}
+
 // recordingStore is a store that keeps the commands that it has got.
 type recordingStore struct {
 	*kv.Machine
@@ -283,6 +316,32 @@ func TestClusterAdoptsSessionsThroughImport(t *testing.T) {
 			t.Errorf("n is %s, and the backup has the log time %d", n, info.Time)
 		}
 	})
+}
+
+func TestImportDropsTheSessionsOfABackup(t *testing.T) {
+	t.Parallel()
+	for _, sessions := range []bool{false, true} {
+		inLab(t, func(l *lab) {
+			s := l.start(1, foundedBy(1), withSessions)
+			_, err := l.incrementOnce(s, l.openSession(s), 1)
+			l.must(err)
+			backup := l.backup(s)
+			info, err := CheckBackup(bytes.NewReader(backup))
+			l.must(err)
+			state := backup[len(backup)-int(info.Bytes):]
+
+			err = Import(l.dirOf(4), 2, core.Member{ID: 4}, info.Last, info.Time, bytes.NewReader(state[:30]))
+			if err == nil {
+				l.t.Fatal("a snapshot that ends within its sessions is imported")
+			}
+			l.must(Import(l.dirOf(4), 2, core.Member{ID: 4}, info.Last, info.Time, bytes.NewReader(state)))
+			s = l.start(4, newClusterOf(2), func(c *Config) { c.Sessions = sessions })
+			l.submit(s, incrementN)
+			if n := l.get(s, "n"); n != "2" {
+				t.Errorf("with Sessions %t, n is %s after two increments", sessions, n)
+			}
+		})
+	}
 }
 
 type storeOnDisk struct{ *kv.Machine }

@@ -57,6 +57,22 @@ func TestWriteError(t *testing.T) {
 	}
 }
 
+// A client repeats a request after a 500, and would do so forever.
+func TestWriteErrorRejectsARequestWithoutItsNumbers(t *testing.T) {
+	t.Parallel()
+	configs, _ := founders(t, 1)
+	configs[0].Sessions = true
+	s := start(t, configs[0])
+	for _, numbers := range [][2]uint64{{0, 1}, {2, 0}} {
+		_, err := s.SubmitOnce(patience(t), numbers[0], numbers[1], nil)
+		w := httptest.NewRecorder()
+		serverkit.WriteError(w, err)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `"applied":"no"`) {
+			t.Errorf("session and serial %v give %d %s", numbers, w.Code, w.Body)
+		}
+	}
+}
+
 // workers runs Lead at several replicas, and notes which of them works.
 type workers struct {
 	t       *testing.T
