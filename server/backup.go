@@ -45,7 +45,7 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 		return 0, err
 	case head.Cluster == cluster:
 		return 0, errors.New("server: the backup is from a cluster of this name; " +
-			"give the new one another name, so that replicas of the two never mix")
+			"give the new one another name (in Go, another Config.Cluster), so that replicas of the two never mix")
 	}
 	err = datadir.Restore(dir, cluster, first, &datadir.Source{Last: core.EntryID{Term: head.Term, Index: head.Index},
 		Digest: head.Digest, Time: head.Time, Tick: head.Tick, Sessions: head.Sessions, Data: in, Check: head.Verify})

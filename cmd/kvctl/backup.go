@@ -47,7 +47,9 @@ the exit code is not 0, discard the output. In a pipeline, use the shell's pipef
 
 To create a new cluster from the backup:
 
-  kvd restore FILE --dir DIR --cluster NEW-NAME --member 1=HOST:PORT,HOST:PORT`,
+  kvd restore FILE --dir DIR --cluster NEW-NAME --member 1=HOST:PORT,HOST:PORT
+
+A program on package server calls server.Restore instead.`,
 		Example: `  kvctl backup monday
   set -o pipefail; kvctl backup - | gzip > monday.gz`,
 		Args: cobra.ExactArgs(1),

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -62,7 +63,14 @@ func TestManualService(t *testing.T) {
 	for i, c := range configs {
 		urls = append(urls, launch(process{config: c, listener: clients[i]}))
 	}
-	take := "/take/ada?serial=1&session=" + ask("POST", urls[0]+"/sessions", 200)
+	// The client's first address is dead.
+	gone := httptest.NewServer(nil)
+	gone.Close()
+	remote := remoteClient{web: client, urls: append([]string{gone.URL}, urls...)}
+	if version, err := remote.write(ctx, "/take/ada"); err != nil || string(version) != "1" {
+		t.Fatalf("the remote client gets %q, %v", version, err)
+	}
+	take := "/take/ada?serial=1&session=" + remote.session
 	for _, url := range urls {
 		if version := ask("POST", url+take, 200); version != "1" {
 			t.Errorf("a retry gets %q", version)
@@ -98,5 +106,13 @@ func TestManualService(t *testing.T) {
 	}
 	if ended := ask("POST", restored+take, 410); !strings.Contains(ended, `"applied":"unknown"`) {
 		t.Errorf("after a restore, a retry gets %s", ended)
+	}
+
+	remote.urls, remote.current = []string{restored}, 0
+	if _, err := remote.write(ctx, "/take/bob"); err == nil {
+		t.Error("after a restore, the remote client still writes in its session")
+	}
+	if _, err := remote.write(ctx, "/take/bob"); err != nil {
+		t.Errorf("the remote client opens no new session: %v", err)
 	}
 }

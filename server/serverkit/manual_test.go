@@ -166,6 +166,9 @@ func addLockRoutes(mux *http.ServeMux, s *server.Server) {
 				serverkit.WriteError(w, err)
 				return
 			}
+			if reply == nil {
+				w.WriteHeader(http.StatusNoContent)
+			}
 			_, _ = w.Write(reply)
 		})
 	}
@@ -188,6 +191,9 @@ func addLockRoutes(mux *http.ServeMux, s *server.Server) {
 			reply = m.Query(nil, nil)
 			return true
 		})
+		if errors.Is(err, context.DeadlineExceeded) {
+			return nil, nil // nothing has changed, which is no error
+		}
 		return reply, err
 	})
 }
