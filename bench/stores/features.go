@@ -60,14 +60,20 @@ func (l *lab) compareFeatures(ctx context.Context) (string, error) {
 
 		for i, r := range results {
 			theirs, ours := report.Each(r[0], sample.cpuMicros), report.Each(r[1], sample.cpuMicros)
-			p50 := func(rounds []sample) string {
-				return fmt.Sprintf("%.1f", report.Median(report.Each(rounds, sample.p50)))
-			}
 			table.Add(fmt.Sprintf(f.title, report.Thousands(sizes[i])), format(report.Median(theirs)),
-				format(report.Median(ours)), report.Ratio(ours, theirs), p50(r[0]), p50(r[1]))
+				format(report.Median(ours)), report.Ratio(ours, theirs), medianMillis(r[0]), medianMillis(r[1]))
 		}
 	}
 	return table.Markdown(1), nil
+}
+
+// medianMillis formats the median latency, unless the operations only let time pass.
+func medianMillis(rounds []sample) string {
+	millis := report.Median(report.Each(rounds, sample.p50))
+	if millis < 0.05 {
+		return report.None
+	}
+	return format(millis)
 }
 
 // featureRound starts a store, and measures a feature at each size.
@@ -137,18 +143,16 @@ func (t *trial) spawn(f func() error) {
 	})
 }
 
-// count adds the time and the CPU time of f to the sample.
+// count adds the CPU time of f to the sample.
 func (t *trial) count(f func() error) error {
 	pids := append(t.cluster.pids(), os.Getpid())
 	before, err := resourcesOf(pids...)
 	if err != nil {
 		return err
 	}
-	begin := time.Now()
 	if err := f(); err != nil {
 		return err
 	}
-	t.elapsed += time.Since(begin)
 	after, err := resourcesOf(pids...)
 	t.cpu += after.cpu - before.cpu
 	return err
@@ -183,8 +187,8 @@ func receive(ctx context.Context, signals <-chan struct{}, n int, each func()) e
 }
 
 // keys returns n keys that no other trial uses. They begin with the prefix.
-func (t *trial) keys(name string, n int) (prefix string, keys []string) {
-	prefix = fmt.Sprintf("%s%d/", name, t.size)
+func (t *trial) keys(n int) (prefix string, keys []string) {
+	prefix = fmt.Sprintf("size%d/", t.size)
 	for i := range n {
 		keys = append(keys, fmt.Sprintf("%s%08d", prefix, i))
 	}
@@ -214,8 +218,8 @@ func (t *trial) watch(ctx context.Context, clients storeClients, keys ...string)
 }
 
 // watchNew writes n new keys, and watches them.
-func (t *trial) watchNew(ctx context.Context, clients storeClients, name string, n int) (first string, _ <-chan struct{}, _ error) {
-	_, keys := t.keys(name, n)
+func (t *trial) watchNew(ctx context.Context, clients storeClients, n int) (first string, _ <-chan struct{}, _ error) {
+	_, keys := t.keys(n)
 	if err := t.fill(ctx, keys, 0); err != nil {
 		return "", nil, err
 	}
@@ -224,14 +228,14 @@ func (t *trial) watchNew(ctx context.Context, clients storeClients, name string,
 }
 
 func (t *trial) putBesideWatches(ctx context.Context) error {
-	if _, _, err := t.watchNew(ctx, storeClients{t.client}, "idle", t.size); err != nil {
+	if _, _, err := t.watchNew(ctx, storeClients{t.client}, t.size); err != nil {
 		return err
 	}
 	return t.repeat(t.duration, putInterval, func() error { return t.client.put(ctx, "unwatched") })
 }
 
 func (t *trial) eventBesideWatches(ctx context.Context) error {
-	key, events, err := t.watchNew(ctx, storeClients{t.client}, "idle", t.size+1)
+	key, events, err := t.watchNew(ctx, storeClients{t.client}, t.size+1)
 	if err != nil {
 		return err
 	}
@@ -248,7 +252,7 @@ func (t *trial) fanOut(ctx context.Context) error {
 	if err := t.connectOthers(ctx); err != nil {
 		return err
 	}
-	key, events, err := t.watchNew(ctx, t.others, "shared", 1)
+	key, events, err := t.watchNew(ctx, t.others, 1)
 	if err != nil {
 		return err
 	}
@@ -334,7 +338,7 @@ func (t *trial) serveQueue(ctx context.Context) error {
 }
 
 func (t *trial) scan(ctx context.Context) error {
-	prefix, keys := t.keys("scanned", t.size)
+	prefix, keys := t.keys(t.size)
 	if err := t.fill(ctx, keys, 0); err != nil {
 		return err
 	}
@@ -348,7 +352,7 @@ func (t *trial) scan(ctx context.Context) error {
 }
 
 func (t *trial) transact(ctx context.Context) error {
-	_, keys := t.keys("written", t.size)
+	_, keys := t.keys(t.size)
 	commit, err := t.client.transactions(ctx, 0)
 	if err != nil {
 		return err
@@ -358,7 +362,7 @@ func (t *trial) transact(ctx context.Context) error {
 
 // expire measures from just before the first deadline until a watch reports that the last key is gone.
 func (t *trial) expire(ctx context.Context) error {
-	_, keys := t.keys("expiring", t.size)
+	_, keys := t.keys(t.size)
 	ttl := max(t.duration.Truncate(time.Second), 2*time.Second) // the least that etcd grants
 	start := time.Now().Add(ttl - time.Second/10)
 	if err := t.fill(ctx, keys, ttl); err != nil {
@@ -372,7 +376,8 @@ func (t *trial) expire(ctx context.Context) error {
 		return errors.New("the keys have begun to expire before all were written; raise -time")
 	}
 	time.Sleep(time.Until(start))
-	err = t.count(func() error { return receive(ctx, gone, 1, func() {}) })
-	t.latencies = []time.Duration{t.elapsed}
-	return err
+	return t.count(func() error {
+		defer time.Sleep(settleTime) // for the followers
+		return receive(ctx, gone, 1, func() { t.latencies = append(t.latencies, time.Since(start)) })
+	})
 }
