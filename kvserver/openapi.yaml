@@ -140,10 +140,10 @@ paths:
 
         Otherwise the request is a long poll. It returns as soon as there is a change, or with no changes after wait.
 
-        The changes of one entry are delivered together, with each key at most once. To miss no change, read the keys
-        with /v1/scan, and watch from the header Index of the first page, plus one. All replicas deliver the same
-        changes; one that lags delivers them later. An empty poll, or a progress event after the first, guarantees that
-        no write acknowledged before it is still undelivered.
+        The changes of one entry are delivered together, with each key at most once, except that its expiry may precede
+        its new value. To miss no change, read the keys with /v1/scan, and watch from the header Index of the first page,
+        plus one. All replicas deliver the same changes; one that lags delivers them later. An empty poll, or a progress
+        event after the first, guarantees that no write acknowledged before it is still undelivered.
 
         The error compacted (410) means that this replica has changes only from the index oldest on. Read the keys again.
       parameters:

@@ -80,7 +80,7 @@ func TestLargeValuesOfAWatch(t *testing.T) {
 			value := kv.Text(strings.Repeat(unit, largeBytes) + strings.Repeat("y", extra+1))
 			c := &kv.EntryChange{Index: 1, Change: kv.Change{Key: kv.Text(`,"value":"`), Value: value, Version: 2}}
 			got := httptest.NewRecorder()
-			(&watchWriter{&watch.Writer{W: got}}).change("", c)
+			(&watchWriter{&watch.Writer{W: got}, new(encodedChanges)}).change("", c)
 			if got.Body.String() != jsonOf(c) {
 				t.Errorf("%q and %d more bytes: %.100s", unit, extra, got.Body)
 			}

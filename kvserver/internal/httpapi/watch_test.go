@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -55,4 +56,21 @@ func TestLateErrorOfALongPoll(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Changes that share a place in the cache, an entry or a key each keep their own encoding.
+func TestCachedEncodingsAreNotConfused(t *testing.T) {
+	var cache encodedChanges
+	check := func(index int, key string, gone kv.Gone) {
+		c := kv.EntryChange{Index: uint64(index), Change: kv.Change{Key: []byte(key), Gone: gone}}
+		if got, want := cache.jsonOf(&c), jsonOf(&c); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+	for i := range 2 * len(cache) {
+		check(1, strconv.Itoa(i), "")
+	}
+	check(1, "k", kv.GoneExpired)
+	check(1, "k", "")
+	check(1+len(cache), "k", "")
 }
