@@ -70,7 +70,10 @@ func (w *waiter) watchTickets(q *queueWatch, first []byte, index uint64) {
 		case called, c.Gone != "" && (own || bytes.Equal(c.Key, q.awaited)):
 			w.wakeUp()
 		case q.far && (c.Gone != "" || err != nil) && q.ctx.Err() == nil && !q.moved.Swap(true):
-			time.AfterFunc(pollInterval, w.wakeUp) // the waiter may be near the front now, and then has to poll
+			// The waiter may be near the front now, and then has to poll. The leader may have changed during its wait, and a
+			// follower would report the release of the lock only after the next heartbeat.
+			time.AfterFunc(pollInterval, w.wakeUp)
+			go w.lock.client.cluster.PreferLeader(q.ctx)
 		}
 	}
 
