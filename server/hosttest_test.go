@@ -30,18 +30,18 @@ type checkedObserver struct {
 	t *testing.T
 }
 
-func (o checkedObserver) Sending(m *core.Message, _ core.EntryID) { o.Sent(m) }
-func (o checkedObserver) Broken(_ audit.Rule, detail string)      { o.t.Error(detail) }
-func (checkedObserver) Persisted(core.Term, core.EntryID)         {}
-func (checkedObserver) Replying(core.EntryID, []core.ReplicaID)   {}
-func (checkedObserver) Reported(*core.Status)                     {}
-func (checkedObserver) Applied(core.Index)                        {}
-func (checkedObserver) Saved(core.Index, []byte)                  {}
-func (checkedObserver) Configured(*core.Configuration, bool)      {}
-func (checkedObserver) Restoring()                                {}
-func (checkedObserver) Stopping()                                 {}
-func (checkedObserver) Answered(error, time.Duration)             {}
-func (checkedObserver) Malformed(core.ReplicaID, error)           {}
+func (o checkedObserver) Sending(m *core.Message, _ core.EntryID)              { o.Sent(m) }
+func (o checkedObserver) Broken(_ audit.Rule, detail string)                   { o.t.Error(detail) }
+func (checkedObserver) Persisted(core.Term, core.EntryID)                      {}
+func (checkedObserver) Replying(core.EntryID, []core.ReplicaID)                {}
+func (checkedObserver) Reported(*core.Status)                                  {}
+func (checkedObserver) Applied(core.Index)                                     {}
+func (checkedObserver) Saved(core.Index, []byte)                               {}
+func (checkedObserver) Configured(*core.Configuration, bool, []core.ReplicaID) {}
+func (checkedObserver) Restoring()                                             {}
+func (checkedObserver) Stopping()                                              {}
+func (checkedObserver) Answered(error, time.Duration)                          {}
+func (checkedObserver) Malformed(core.ReplicaID, error)                        {}
 
 // checkedStorage is a replica.Memory whose syncs take time, and are read back.
 type checkedStorage struct {

@@ -2,6 +2,7 @@ package serversim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -35,7 +36,7 @@ func (o *observer) Restoring() {
 }
 
 // Configured checks that a leader promotes no learner that has been restoring a snapshot ever since it became a member.
-func (o *observer) Configured(c *core.Configuration, restoring bool) {
+func (o *observer) Configured(c *core.Configuration, restoring bool, silent []core.ReplicaID) {
 	w, self, before := o.world, o.Config.ID, o.members
 	o.members = *c
 	if o.reported.Leader != 0 { // otherwise this may be the restore of a start, which the start's deadline covers
@@ -46,6 +47,12 @@ func (o *observer) Configured(c *core.Configuration, restoring bool) {
 		w.locked(func() { w.wasAble[own] = w.wasAble[own] || o.wasAble })
 	}
 	if c.EntryID == before.EntryID || o.reported.Role != core.RoleLeader || c.Term != o.reported.Term {
+		return
+	}
+
+	// A leader whose voters are no longer a quorum promotes its learner as a last resort; see core/last_resort.go. The core's
+	// simulator checks when it may.
+	if !before.IsQuorum(func(id core.ReplicaID) bool { return !slices.Contains(silent, id) }) {
 		return
 	}
 

@@ -27,8 +27,9 @@ type Observer interface {
 	// Reported passes the status at the end of each iteration, once its events have been sent. It must not keep st.
 	Reported(st *core.Status)
 	// Configured passes the latest configuration at the end of each iteration, and whether the state machine has a snapshot
-	// to restore. It must not modify c.
-	Configured(c *core.Configuration, restoring bool)
+	// to restore. At a leader, silent has the peers that it has excluded, or has not heard from for an election timeout. It
+	// must not modify c.
+	Configured(c *core.Configuration, restoring bool, silent []core.ReplicaID)
 	// Restoring announces that the state machine restores a snapshot. It is called on the state machine's goroutine, and may
 	// take a while.
 	Restoring()
