@@ -153,6 +153,9 @@ func (c *Checker) Points(h *History) (Result, error) {
 	if v := c.realTime(h); v.Kind != ViolationNone {
 		return c.illegal(h, v, 0), nil
 	}
+	if err := c.checkPartitions(h); err != nil {
+		return Result{}, err
+	}
 	run := &stepper{model: c.model, budget: math.MaxUint64, comparisonsMax: math.MaxUint64}
 	now, accepted := c.model.Init(), 0 // accepted: of c.points
 	model := porcupine.Model{
@@ -204,6 +207,21 @@ func (c *Checker) Points(h *History) (Result, error) {
 		}
 	}
 	return Result{Verdict: Ok, Steps: run.steps}, nil
+}
+
+// checkPartitions returns an error if a model from FromPorcupine cannot be trusted to place c.points one by one.
+func (c *Checker) checkPartitions(h *History) error {
+	if _, partitioned := c.model.(*porcupineModel); !partitioned {
+		return nil
+	}
+
+	ops := make([]searchOp, len(c.points))
+	for i, p := range c.points {
+		ops[i] = searchOp{&h.ops[p.id], p.id}
+	}
+	s := &orderSearch{stepper: stepper{model: c.model}}
+	s.partitions(ops)
+	return s.err
 }
 
 // nilAdvice is added to the report of a model that rejects an unanswered call, or fails at one.

@@ -173,3 +173,47 @@ func TestFromPorcupineRefusesAnOperationInSeveralPartitions(t *testing.T) {
 		t.Errorf("Whole returns %v, %v", r.Verdict, err)
 	}
 }
+
+// These functions seem to place each operation by its input, until they see the whole history. Porcupine rejects each history.
+func TestFromPorcupineRefusesPartitionsThatDependOnOtherOperations(t *testing.T) {
+	type partitioner = func([]porcupine.Operation) [][]porcupine.Operation
+	var inEachKey partitioner = func(history []porcupine.Operation) (parts [][]porcupine.Operation) {
+		for _, part := range counters.Partition(history) {
+			if key := part[0].Input; key != "all" || len(part) == len(history) {
+				others := func(op porcupine.Operation) bool { return op.Input != key && op.Input != "all" }
+				parts = append(parts, slices.DeleteFunc(slices.Clone(history), others))
+			}
+		}
+		return parts
+	}
+	var joinsKeys partitioner = func(history []porcupine.Operation) [][]porcupine.Operation {
+		if slices.ContainsFunc(history, func(op porcupine.Operation) bool { return op.Input == "all" }) {
+			return [][]porcupine.Operation{history}
+		}
+		return counters.Partition(history)
+	}
+
+	for name, c := range map[string]struct {
+		partition partitioner
+		ops       [][2]string
+	}{
+		"an operation on all keys comes first": {inEachKey, [][2]string{{"all", "1"}, {"a", "2"}, {"b", "3"}}},
+		"a transaction joins two keys":         {joinsKeys, [][2]string{{"a", "1"}, {"all", "2"}, {"b", "1"}}},
+	} {
+		var h linearizability.History
+		for i, op := range c.ops {
+			id := h.Call(0, 0, []byte(op[0]))
+			h.Return(id, 0, []byte(op[1]))
+			h.Wrote(id, uint64(i)+1)
+		}
+		m := counters
+		m.Partition = c.partition
+		checker := linearizability.NewChecker(linearizability.FromPorcupine(m, decodeCounter))
+		if r, err := checker.Points(&h); err == nil || !strings.Contains(err.Error(), "into one partition") {
+			t.Errorf("%s: Points returns %v, %v", name, r.Verdict, err)
+		}
+		if r, err := checker.Whole(&h, 100); err == nil || !strings.Contains(err.Error(), "into one partition") {
+			t.Errorf("%s: Whole returns %v, %v", name, r.Verdict, err)
+		}
+	}
+}
