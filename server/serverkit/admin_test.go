@@ -40,6 +40,7 @@ func TestAdminGuards(t *testing.T) {
 	s := start(t, configs[0])
 	open := serverkit.Admin(s, nil)
 	closed := serverkit.Admin(s, func() []string { return []string{"", "secret"} })
+	fromFiles := serverkit.Admin(s, func() []string { return []string{"\n", "secret\r\n"} })
 
 	type changes = []func(*http.Request)
 	remote := func(q *http.Request) { q.RemoteAddr = "192.0.2.1:1" }
@@ -49,6 +50,7 @@ func TestAdminGuards(t *testing.T) {
 		q.RemoteAddr = "@"
 	}
 	noPassword := func(q *http.Request) { q.SetBasicAuth("", "") }
+	blankPassword := func(q *http.Request) { q.SetBasicAuth("", "\n") }
 	crossSite, token := header("Sec-Fetch-Site", "cross-site"), header("Authorization", "Bearer secret")
 	for name, c := range map[string]struct {
 		handler      http.Handler
@@ -69,6 +71,8 @@ func TestAdminGuards(t *testing.T) {
 		"no token":                    {closed, "GET", "/metrics", nil, 401},
 		"a wrong token":               {closed, "GET", "/v1/status", changes{header("Authorization", "Bearer other")}, 401},
 		"an empty token":              {closed, "GET", "/v1/status", changes{noPassword}, 401},
+		"a token that ends its line":  {fromFiles, "GET", "/v1/status", changes{token}, 200},
+		"a blank token":               {fromFiles, "GET", "/v1/backup", changes{remote, blankPassword}, 401},
 		"a probe without a token":     {closed, "GET", "/livez", changes{remote}, 200},
 		"another site with the token": {closed, "POST", "/v1/snapshot", changes{crossSite, token}, 403},
 	} {
