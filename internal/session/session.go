@@ -195,6 +195,7 @@ func (t *Table) Expire(limits Limits, now uint64) (expired bool) {
 
 // Register opens a session, and reports whether another one was evicted to make room.
 func (t *Table) Register(limits Limits, id, now uint64) (evicted bool) {
+	t.Close(id) // only a snapshot from a faulty peer can have brought that ID
 	for uint64(t.count) >= limits.SessionsMax {
 		t.remove(t.oldest())
 		evicted = true

@@ -35,3 +35,16 @@ func TestVerdictsFollowTheSerials(t *testing.T) {
 		}
 	}
 }
+
+// A snapshot from a faulty peer may have a session whose ID a later entry issues.
+func TestRegisterReplacesASessionWithItsID(t *testing.T) {
+	limits, table := Limits{SessionsMax: 4, SessionBytesMax: 100, SessionTicks: 10}, NewTable()
+	table.Add(&Session{ID: 7, Serial: 1, Reply: []byte("old")})
+	table.Register(limits, 7, 1)
+	if table.Len() != 1 || table.Bytes() != 0 {
+		t.Fatalf("the table has %d sessions with %d bytes, want only the new one", table.Len(), table.Bytes())
+	}
+	if !table.Expire(limits, 100) || table.Len() != 0 {
+		t.Errorf("after the expiry, the table has %d sessions", table.Len())
+	}
+}
