@@ -129,9 +129,9 @@ func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
 		time.Sleep(time.Second)
 
 		requests.Store(0)
-		time.Sleep(30 * time.Second)
-		// A poll is due every 1.5 s, and far from the front every 30 s. One of each may be just outside that time.
-		if got := requests.Load(); got < near*19+far/2 || got > near*21+2*far {
+		time.Sleep(45 * time.Second)
+		// A poll is due every 1.5 s, and far from the front every 45 s. One of each may be just outside that time.
+		if got := requests.Load(); got < near*29+far/2 || got > near*31+2*far {
 			t.Errorf("the waiters have sent %d requests", got)
 		}
 		_ = first.Unlock(t.Context())
@@ -142,7 +142,7 @@ func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
 // The last waiter was far from the front when it arrived, and nobody else is left to notice the stall.
 func TestStallAfterCrashesIsBounded(t *testing.T) {
 	const waiters = 20
-	for crashed, bound := range map[int]time.Duration{1: 6 * time.Second, 3: 6 * time.Second, waiters - 1: 45 * time.Second} {
+	for crashed, bound := range map[int]time.Duration{1: 6 * time.Second, 3: 6 * time.Second, waiters - 1: time.Minute} {
 		inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 			q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{})
 			q.add(waiters, client.LockOptions{}, nil)

@@ -57,6 +57,7 @@ func (w *waiter) unwatch() {
 func (w *waiter) watchTickets(q *queueWatch, first []byte, index uint64) {
 	defer q.cancel() // after an error, the next step watches again
 	opts := WatchOptions{Start: string(first), End: string(kv.NextKey(w.ticket)), From: index + 1}
+	began := time.Now()
 	var deleted uint64
 	for c, err := range w.lock.client.watch(q.ctx, opts, true) {
 		if bytes.Equal(c.Key, q.awaited) && c.Gone == kv.GoneDeleted {
@@ -70,10 +71,11 @@ func (w *waiter) watchTickets(q *queueWatch, first []byte, index uint64) {
 		case called, c.Gone != "" && (own || bytes.Equal(c.Key, q.awaited)):
 			w.wakeUp()
 		case q.far && (c.Gone != "" || err != nil) && q.ctx.Err() == nil && !q.moved.Swap(true):
-			// The waiter may be near the front now, and then has to poll. The leader may have changed during its wait, and a
-			// follower would report the release of the lock only after the next heartbeat.
-			time.AfterFunc(pollInterval, w.wakeUp)
-			go w.lock.client.cluster.PreferLeader(q.ctx)
+			time.AfterFunc(pollInterval, w.wakeUp) // the waiter may be near the front now, and then has to poll
+			if time.Since(began) > pollInterval {
+				// The leader may have changed, and a follower would report the release only after the next heartbeat.
+				go w.lock.client.cluster.PreferLeader(q.ctx)
+			}
 		}
 	}
 

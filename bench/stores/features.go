@@ -29,7 +29,7 @@ var features = []feature{
 	{"wait", "a second in which %s clients wait for a lock", 10, (*trial).waitForLock},
 	{"serve", "a turn in a queue of %s for a lock", 10, (*trial).serveQueue},
 	{"scan", "a scan of %s keys", 100, (*trial).scan},
-	{"transaction", "a transaction with a condition and %s puts", 1, (*trial).transact},
+	{"transaction", "a transaction with a condition and %s × put", 1, (*trial).transact},
 	{"expiry", "the expiry of %s keys", 200, (*trial).expire},
 }
 
