@@ -160,3 +160,29 @@ func TestStallAfterCrashesIsBounded(t *testing.T) {
 		})
 	}
 }
+
+// A replica that has as many watches as it allows refuses those of the waiters.
+func TestWaitersWithoutAWatchPollOften(t *testing.T) {
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{})
+		c.addresses = []string{c.gateway(c.leader(), func(w http.ResponseWriter, q *http.Request, next http.Handler) {
+			if q.URL.Path != "/v1/watch" {
+				next.ServeHTTP(w, q)
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusServiceUnavailable)
+			fmt.Fprint(w, `{"code":"busy","message":"there are 4096 watches at this replica already","applied":"no"}`)
+		})}
+		const waiters, poll = 15, 1500 * time.Millisecond
+		q.add(waiters, client.LockOptions{}, nil)
+		time.Sleep(5 * time.Second)
+
+		began := time.Now()
+		_ = first.Unlock(t.Context())
+		q.waiting.Wait()
+		if took := time.Since(began); took > (waiters+1)*poll || len(q.served) != waiters || !slices.IsSorted(q.served) {
+			t.Errorf("%v were served in %v", q.served, took)
+		}
+	})
+}
