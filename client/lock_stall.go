@@ -21,8 +21,8 @@ import (
 // first.
 //
 // A waiter far from the front learns of a call, and of its turn, only from its watch. If its replica hangs, that takes up to
-// failover.IdleTimeout. So the tickets behind the caller live that much longer, and a far waiter waits that long before it
-// calls: those before it may only be as late as it is itself.
+// failover.IdleTimeout. So in a long roll the tickets behind the caller live that much longer, and a far waiter waits that long
+// before it calls: those before it may only be as late as it is itself.
 //
 // Every call of Lock may be shorter than the wait before a roll call, and each may be in a new process. So a waiter that
 // arrives at a stalled queue does not leave without calling the roll. An early call costs entries, but nobody's place,
@@ -118,9 +118,10 @@ func (w *waiter) callRoll(ctx context.Context, first uint64) error {
 		return err
 	}
 
+	long := len(roll) > nearMax
 	for begun := false; len(roll) > 0 && (begun || roll[0].Version == first); {
 		batch := roll[:min(len(roll), kv.TxnConditionsMax-1)]
-		version, _, err := w.lock.client.transact(ctx, w.callOf(batch))
+		version, _, err := w.lock.client.transact(ctx, w.callOf(batch, long))
 		if err != nil {
 			return err
 		}
@@ -164,14 +165,15 @@ func (w *waiter) readRoll(ctx context.Context) (roll []kv.Item, _ error) {
 	}
 }
 
-// callOf returns the transaction that marks tickets as called, if none of them has changed.
-func (w *waiter) callOf(tickets []kv.Item) *transaction {
+// callOf returns the transaction that marks tickets as called, if none of them has changed. long says that the roll
+// may have waiters that are far from the front.
+func (w *waiter) callOf(tickets []kv.Item, long bool) *transaction {
 	var call transaction
 	for _, t := range tickets {
 		value := bytes.Repeat([]byte{' '}, min(max(len(t.Value), 1), ticketPaddingMax))
 		value[0] = kvapi.TicketCalled
 		ttl := answerTime
-		if bytes.Compare(t.Key, w.ticket) > 0 {
+		if long && bytes.Compare(t.Key, w.ticket) > 0 {
 			ttl += failover.IdleTimeout
 		}
 		call.If = append(call.If, condition{t.Key, t.Version})

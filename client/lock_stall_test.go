@@ -124,7 +124,7 @@ func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
 			requests.Add(1)
 			next.ServeHTTP(w, q)
 		})}
-		const near, far = 5, 35
+		const near, far = 33, 35
 		q.add(near+far, client.LockOptions{}, nil)
 		time.Sleep(time.Second)
 
@@ -139,10 +139,16 @@ func TestOnlyWaitersNearTheFrontPollOften(t *testing.T) {
 	})
 }
 
-// The last waiter was far from the front when it arrived, and nobody else is left to notice the stall.
+// The waiters just before the last one crash, so no other is left to notice the stall. In a queue of 40, the last one was far
+// from the front when it arrived.
 func TestStallAfterCrashesIsBounded(t *testing.T) {
-	const waiters = 20
-	for crashed, bound := range map[int]time.Duration{1: 6 * time.Second, 3: 6 * time.Second, waiters - 1: time.Minute} {
+	for _, tt := range []struct {
+		waiters, crashed int
+		bound            time.Duration
+	}{
+		{33, 1, 6 * time.Second}, {33, 32, 8 * time.Second}, {40, 3, 6 * time.Second}, {40, 39, time.Minute},
+	} {
+		waiters, crashed, bound := tt.waiters, tt.crashed, tt.bound
 		inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 			q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{})
 			q.add(waiters, client.LockOptions{}, nil)
@@ -174,7 +180,7 @@ func TestWaitersWithoutAWatchPollOften(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			fmt.Fprint(w, `{"code":"busy","message":"there are 4096 watches at this replica already","applied":"no"}`)
 		})}
-		const waiters, poll = 15, 1500 * time.Millisecond
+		const waiters, poll = 40, 1500 * time.Millisecond
 		q.add(waiters, client.LockOptions{}, nil)
 		time.Sleep(5 * time.Second)
 

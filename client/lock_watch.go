@@ -15,8 +15,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// queueWatch is the watch of a waiter. It covers the waiter's ticket and the nearMax before it, or the lock if there are
-// none before it.
+// queueWatch is the watch of a waiter. It covers the waiter's ticket and the neighboursMax before it, or the lock if
+// there are none before it.
 type queueWatch struct {
 	awaited []byte // the ticket before the waiter's own, or the lock
 	far     bool   // more than nearMax tickets were before it
@@ -44,7 +44,8 @@ func (w *waiter) follow(ctx context.Context, before *Reply, index uint64) {
 		return
 	}
 	q.awaited = before.Items[0].Key
-	go w.watchTickets(q, before.Items[len(before.Items)-1].Key, index)
+	neighbours := before.Items[:min(len(before.Items), neighboursMax)]
+	go w.watchTickets(q, neighbours[len(neighbours)-1].Key, index)
 }
 
 func (w *waiter) unwatch() {
