@@ -5,10 +5,10 @@ package session
 
 import (
 	"bytes"
-	"cmp"
 	"container/heap"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
@@ -104,7 +104,8 @@ func (t *Table) AscendFrom(id uint64, f func(*Session) bool) {
 
 // search returns the position that an ID has in byID, or would have.
 func (t *Table) search(id uint64) (position int, found bool) {
-	return slices.BinarySearchFunc(t.byID, id, func(at slot, id uint64) int { return cmp.Compare(at.id, id) })
+	position = sort.Search(len(t.byID), func(i int) bool { return t.byID[i].id >= id }) // unlike BinarySearchFunc, it is inlined
+	return position, position < len(t.byID) && t.byID[position].id == id
 }
 
 // find returns the session with that id, or nil.
