@@ -263,9 +263,9 @@ func TestOtherSettingOfSessionsIsRefused(t *testing.T) {
 		inLab(t, func(l *lab) {
 			s := l.start(1, foundedBy(1), right)
 			l.submit(s, incrementN)
+			joiner := l.start(9, foundedBy(), wrong) // first, so that the leader's first dial does not find a closed port
 			_, err := s.SubmitChange(l.within(time.Minute), addLearner9)
 			l.must(err)
-			joiner := l.start(9, foundedBy(), wrong)
 			wantContains(t, refusalFrom(l.t, s, 9), "Config.Sessions")
 			if err := joiner.Barrier(l.within(time.Second)); err == nil {
 				t.Error("a replica with the other setting has joined")
