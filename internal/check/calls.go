@@ -96,7 +96,7 @@ func (c *Checker) OnTask(i int, t *replica.Task) {
 	}
 }
 
-// OnTakeSnapshot must be called just before replica i is told to take a snapshot, or gets an urgent request for one.
+// OnTakeSnapshot must be called just before the host makes replica i take a snapshot, or sends it an urgent request for one.
 func (c *Checker) OnTakeSnapshot(i int) { c.replicas[i].pace.noteForced() }
 
 // OnPatience must be called before replica i is given more patience. It may then report a stalled disk again.

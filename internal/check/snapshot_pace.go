@@ -124,7 +124,7 @@ func (p *snapshotPace) noteEventEnded() {
 	}
 }
 
-// checkLogCompacted checks that replica i, which has come to rest without any fault, owes no snapshot.
+// checkLogCompacted checks that replica i, which has come to rest without any fault, has no snapshot due.
 //
 // A replica compares the size of its log with SnapshotBytes when it hands over a batch, unless a snapshot is in progress. If
 // the limit is reached, it requests a snapshot, and retries until that is durable. So at rest, the entries between the latest

@@ -80,7 +80,7 @@ func (c *clientConn) multi(_ [][]byte) {
 	}
 }
 
-// queueBytesMax bounds the memory of a queue, as clone counts it. It has room for kv.WideTxnPartsMax commands like
+// queueBytesMax bounds the memory of a queue, as clone counts it. It holds kv.WideTxnPartsMax commands like
 // SET key value NX PX 1000, whose keys and values have 1 MiB.
 const queueBytesMax = 8 << 20
 
