@@ -4,7 +4,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
-	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
@@ -204,13 +203,8 @@ func (c *corruptionInjector) maybeInjectDurableLoss(files *vfs.Mem, finding *cor
 		return result
 	}
 
-	// The monitors read two fields of the host. torn says that its disk has lost durable entries, so it may lack some that it has
-	// acknowledged. tornEnd is where its entries ended, so that they can check that a repair makes up for all of them. A second
-	// corruption may strike before the first is repaired, when there are fewer entries, so the more up-to-date end is kept.
 	h.torn = true
-	if spec.UpToDate(finding.intactEnd, h.tornEnd) {
-		h.tornEnd = finding.intactEnd
-	}
+	w.checker.OnCorrupted(h.index, finding.intactEnd)
 	return corruptionInjected
 }
 

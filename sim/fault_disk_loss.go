@@ -171,13 +171,19 @@ func (l *diskLoss) handleError(h *host, op failedOp, err error) bool {
 	return true
 }
 
-// sawEvent implements eventObserver.
+// sawEvent implements eventObserver. The checker has the rule that only a lost disk is reported as lost.
 func (l *diskLoss) sawEvent(h *host, e core.Event) {
-	switch e.Kind {
-	case core.EventDiskLost:
-		l.sawLossReport(h, e.Replica)
-	case core.EventEntriesMissing:
-		l.sawMissingReport(h, e.Replica)
+	if int(e.Replica)-1 != l.victim {
+		return
+	}
+	switch {
+	case e.Kind == core.EventDiskLost:
+		l.noticed = true
+		if h.index != l.victim {
+			l.w.mark(check.MarkLossNoticed)
+		}
+	case e.Kind == core.EventEntriesMissing && h.index == l.leader:
+		l.damaged = true
 	}
 }
 
@@ -255,24 +261,6 @@ func (l *diskLoss) purge() {
 		}
 		h.waiting = kept
 	}
-}
-
-// sawLossReport handles the report of replica h that replica id has lost its disk.
-func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
-	if i := int(id) - 1; i != l.victim || !l.w.hosts[i].lost {
-		l.w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf(
-			"replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
-		return
-	}
-	l.noticed = true
-	if h.index != l.victim {
-		l.w.mark(check.MarkLossNoticed)
-	}
-}
-
-// sawMissingReport handles the report of replica h that replica id is missing entries.
-func (l *diskLoss) sawMissingReport(h *host, id core.ReplicaID) {
-	l.damaged = l.damaged || (h.index == l.leader && int(id)-1 == l.victim)
 }
 
 // watch fails the run if the leader does not notice the loss in time.

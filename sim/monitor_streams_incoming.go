@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -42,13 +41,9 @@ func (in *incoming) noteWrite(wr *replica.Write, term core.Term) {
 	}
 }
 
-// checkChunkResponse checks and records an InstallSnapshotResponse. A chunk compares no entries with the leader's, so
-// only the committed ones are known to match.
-func (mon *replicaMonitor) checkChunkResponse(m *core.Message) {
-	in, a := &mon.incoming, &m.InstallSnapshotResponse
-	if commit := mon.replica.Core().SoftState().Commit; a.Match > commit {
-		mon.fail(check.PropertyTrueMessages, "it sends %v, but has committed only up to %d", m, commit)
-	}
+// noteResponse records that the replica has sent the InstallSnapshotResponse m.
+func (in *incoming) noteResponse(m *core.Message) {
+	a := &m.InstallSnapshotResponse
 	i := slices.IndexFunc(in.owed, func(o owedResponse) bool {
 		return o.to == m.To && o.term == m.Term && o.Snapshot == a.Snapshot && o.Checksum == a.Checksum &&
 			o.Round == a.Round && o.Sent == a.Sent && a.Match >= o.Match && (o.Match > 0 || a.Received == o.Received)

@@ -43,6 +43,22 @@ func (e *replacedEntries) mayInclude(match core.Index, term core.Term) bool {
 	return e.term > term && e.from <= match
 }
 
+// checkChunkResponse checks an InstallSnapshotResponse. A chunk compares no entries with the leader's, so only the
+// committed ones are known to match.
+func (c *Checker) checkChunkResponse(i int, m *core.Message) *violation {
+	a := &m.InstallSnapshotResponse
+	if v := c.checkEcho(i, m, a.Sent, a.Round); v != nil {
+		return v
+	}
+	if v := c.checkMatch(i, m, a.Match); v != nil {
+		return v
+	}
+	if commit := c.replicas[i].core.Status().Commit; a.Match > commit {
+		return c.violation(i, PropertyTrueMessages, "it sends %v, but has committed only up to %d", m, commit)
+	}
+	return nil
+}
+
 // checkMatch checks the message m, in which replica i acknowledges the entries up to match.
 func (c *Checker) checkMatch(i int, m *core.Message, match core.Index) *violation {
 	r := &c.replicas[i]

@@ -2,6 +2,7 @@ package check
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -14,6 +15,17 @@ func (c *Checker) Off() { c.off = true }
 // OnLost records that replica i, which is down, has lost votes or entries that it had acknowledged. If memberless is
 // set, it has also lost the founding configuration. See [Checker.MayForget].
 func (c *Checker) OnLost(i int, memberless bool) { c.forget(i, memberless) }
+
+// OnCorrupted records that corruption has destroyed durable entries of replica i, which is down. Its log had ended in end.
+func (c *Checker) OnCorrupted(i int, end core.EntryID) {
+	r := &c.replicas[i]
+	r.corrupted = true
+
+	// A second corruption may strike before the first is repaired, when there are fewer entries.
+	if spec.UpToDate(end, r.endBeforeCorruption) {
+		r.endBeforeCorruption = end
+	}
+}
 
 // OnRestart must be called when replica i has started, for the first time or again.
 func (c *Checker) OnRestart(i int) {
@@ -66,6 +78,7 @@ func (c *Checker) OnCompleted(i int, seq uint64) {
 	if !c.off {
 		c.coverage.completed(i, seq)
 		c.replicas[i].pace.noteCompleted(seq)
+		c.replicas[i].told.completed = seq
 	}
 }
 
@@ -76,7 +89,7 @@ func (c *Checker) OnSend(i int, m *core.Message) {
 	}
 }
 
-// OnSubmit must be called when replica i submits a write to its disk.
+// OnSubmit must be called when replica i submits a write, before its disk gets it.
 func (c *Checker) OnSubmit(i int, w *replica.Write) {
 	if !c.off {
 		c.coverage.submit(i, w)
@@ -86,7 +99,7 @@ func (c *Checker) OnSubmit(i int, w *replica.Write) {
 
 // OnSnapshotFailed must be called when the disk of replica i drops an incomplete snapshot from the leader. That may be
 // some time after the write was submitted, if the disk was full.
-func (c *Checker) OnSnapshotFailed(i int, s *core.Snapshot) { c.replicas[i].stored.remove(s) }
+func (c *Checker) OnSnapshotFailed(i int, s *core.Snapshot) { c.replicas[i].stored.noteFailed(s) }
 
 // OnTask must be called when replica i has a task for its state machine.
 func (c *Checker) OnTask(i int, t *replica.Task) {

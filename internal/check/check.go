@@ -122,6 +122,12 @@ type replicaState struct {
 
 	// lost is set if its disk has lost votes or entries, and memberless if it has lost the founding members too.
 	lost, memberless bool
+	// excluded is set if a leader has ever told it of that loss, which it stores as missing entries.
+	excluded bool
+	// corrupted is set if its disk has lost durable entries to corruption, and endBeforeCorruption is the most up-to-date end
+	// that its log had before that.
+	corrupted           bool
+	endBeforeCorruption core.EntryID
 	// matched is the highest index that it has acknowledged to the leader of the latest term in which it has acknowledged
 	// any, with that term.
 	matched core.EntryID
@@ -169,6 +175,7 @@ type incarnation struct {
 	pace    snapshotPace
 	stored  storedSnapshots
 	written writtenState
+	told    diskKnowledge
 	// replaced is what its writes have removed from the end of its log.
 	replaced replacedEntries
 	// unreadableIndex is the highest index at which a read of evicted entries has failed.
@@ -288,6 +295,9 @@ func (c *Checker) checkAfterEvent(i int) *violation {
 		return nil
 	}
 	if v := c.observe(i); v != nil {
+		return v
+	}
+	if v := c.checkDurable(i); v != nil {
 		return v
 	}
 	if r.st.ReadsWaiting == 0 {

@@ -451,12 +451,12 @@ var brokenConfigurations = []breakage{
 		values: []string{"has no lease", "answered", "10 ticks"},
 		breaks: func(w *fakeWorld) {
 			w.atOnce = true
-			w.round(0, 1, 1, 2)
+			m := w.heartbeat(0, 1, 3)
+			w.send(m)
+			w.receive(m)
 			w.look(0)
 			w.silent()
-			m := w.message(core.KindAppendEntriesResponse, 1, 0)
-			m.AppendEntriesResponse.Sent = 1
-			w.receive(m)
+			w.echo(m)
 			w.tick++
 			w.look(0)
 		},

@@ -5,7 +5,7 @@
 // check any cluster that reports what happens. Package sim does that for you. To check a cluster of your own, create a
 // [Checker] with [New], and call its methods as things happen to a replica:
 //
-//	a process starts         OnLost (if its disk has lost data), OnRestart, OnKept, OnPersistent
+//	a process starts         OnLost or OnCorrupted (if its disk has lost data), OnRestart, OnKept, OnPersistent
 //	just before an input     OnReceive, OnPropose, OnRead, OnCompleted, OnRequest, OnResign, OnTakeSnapshot,
 //	                         OnPatience, OnEvict
 //	the replica's output     OnSend, OnSubmit, OnTask, OnAnswer, OnAnswered, OnResigned, OnTransferred,
@@ -39,6 +39,7 @@
 //	applies.go               state machines, answers, and the end of the run
 //	messages.go              what holds for every message
 //	acknowledgements.go      the entries that a follower acknowledges
+//	durability.go            what a replica believes and records about disks
 //	reads.go                 read indexes and leases
 //	quorum_contact.go        a leader without a majority steps down
 //	transfers.go             transfers of leadership, and resignations

@@ -63,8 +63,8 @@ func (c *Checker) checkPatience(i int) *violation {
 	if quiet >= uint64(least) {
 		return nil
 	}
-	// A former leader and a sole voter have promised no leader to wait. A request is the host's decision.
-	if r.stickiness.free || r.request.active || len(c.configuration(i).Voters) == 1 {
+	// A former leader and a sole voter have promised no leader to wait.
+	if r.stickiness.free || len(c.configuration(i).Voters) == 1 {
 		return c.excuse(exempt.EarlyCampaign)
 	}
 	return c.violation(i, PropertyStickiness,

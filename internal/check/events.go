@@ -160,6 +160,12 @@ func (c *Checker) checkReport(i int, e core.Event) *violation {
 		return v
 	}
 
+	if e.Kind == core.EventDiskLost || e.Kind == core.EventEntriesMissing {
+		if v := c.checkLossReport(i, e); v != nil {
+			return v
+		}
+	}
+
 	// The report is true. Those about transfers also tell the checker what the status does not show.
 	switch e.Kind {
 	case core.EventTransferAborted:

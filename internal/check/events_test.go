@@ -16,6 +16,7 @@ func TestAbortReportNeedsTarget(t *testing.T) {
 // A process reports at most once why it cannot start an election.
 func TestMissingEntriesAreReportedOnce(t *testing.T) {
 	w := settled(t, 3)
+	w.c.OnCorrupted(1, end(1, 4))
 	w.misses(1, core.EntryID{Term: 1, Index: 4})
 	report := core.Event{Kind: core.EventEntriesMissing, Replica: 2}
 

@@ -780,14 +780,23 @@ func (w *fakeWorld) down(i int) {
 
 func (w *fakeWorld) restart(i int) { w.c.OnRestart(i) }
 
-// round makes leader l send a heartbeat of that round, which the replicas named receive.
+// round makes leader l send a heartbeat of that round, to which the replicas named respond.
 func (w *fakeWorld) round(l int, round uint64, others ...int) {
 	for _, i := range others {
 		m := w.heartbeat(l, i, w.cores[l].st.Commit)
 		m.AppendEntries.Round = round
 		w.send(m)
 		w.receive(m)
+		w.echo(m)
 	}
+}
+
+// echo gives the sender of the append m a response with the round and the tick of m.
+func (w *fakeWorld) echo(m *core.Message) {
+	r := w.message(core.KindAppendEntriesResponse, int(m.To)-1, int(m.From)-1)
+	r.Term = max(r.Term, m.Term)
+	r.AppendEntriesResponse = core.AppendEntriesResponse{Round: m.AppendEntries.Round, Sent: m.AppendEntries.Sent}
+	w.receive(r)
 }
 
 // answerRead makes replica i answer the read as of everything that is committed.

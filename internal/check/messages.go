@@ -24,6 +24,7 @@ func (c *Checker) checkSend(i int, m *core.Message) *violation {
 		r.durableTerm = m.Term
 	}
 	r.sentTerm = max(r.sentTerm, m.Term)
+	r.told.boot = m.Boot
 	if m.To == r.mustAnswer.to && m.Term > r.mustAnswer.term {
 		r.mustAnswer = expectedReply{}
 	}
@@ -69,11 +70,7 @@ func (c *Checker) checkContent(i int, m *core.Message) *violation {
 		c.noteRound(i, m.Term, m.InstallSnapshot.Sent, m.InstallSnapshot.Round)
 		return c.checkInstallSnapshot(i, m)
 	case core.KindInstallSnapshotResponse:
-		a := &m.InstallSnapshotResponse
-		if v := c.checkEcho(i, m, a.Sent, a.Round); v != nil {
-			return v
-		}
-		return c.checkMatch(i, m, a.Match)
+		return c.checkChunkResponse(i, m)
 	case core.KindReadIndex:
 		c.replicas[i].forwarded.noteRequest(m)
 	case core.KindReadIndexResponse:
@@ -100,8 +97,14 @@ func (c *Checker) checkReceived(i int, m *core.Message) *violation {
 	switch m.Kind {
 	case core.KindAppendEntries:
 		c.noteLeader(i, m, m.AppendEntries.Sent, m.AppendEntries.Round)
+		c.noteDiskNews(i, m)
 	case core.KindAppendEntriesResponse:
 		c.noteRejection(i, m)
+		c.replicas[i].told.responseBoot = m.Boot
+		c.replicas[i].told.responseMatch = m.AppendEntriesResponse.Match
+		c.noteResponse(i, m, m.AppendEntriesResponse.Sent, m.AppendEntriesResponse.Round)
+	case core.KindInstallSnapshotResponse:
+		c.noteResponse(i, m, m.InstallSnapshotResponse.Sent, m.InstallSnapshotResponse.Round)
 	case core.KindInstallSnapshot:
 		c.noteLeader(i, m, m.InstallSnapshot.Sent, m.InstallSnapshot.Round)
 	case core.KindTimeoutNow:
@@ -152,7 +155,6 @@ func (c *Checker) noteLeader(i int, m *core.Message, sent, round uint64) {
 	}
 	if term >= own {
 		r.stickiness.since, r.stickiness.free = c.view.Ticks(i), false
-		c.noteReceived(c.position(m.From), i, term, sent, round)
 	} else if m.Kind != core.KindTimeoutNow {
 		if st := r.core.Status(); st.DurableTerm != st.Term {
 			c.excuse(exempt.TermNotDurable) // a response in a new term waits until that term is durable

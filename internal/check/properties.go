@@ -40,6 +40,8 @@ var (
 		"Only a leader commits, and only up to an entry of its own term."}
 	PropertyDurableCommit = Property{"Durable Before Committed",
 		"A committed entry is on the disks of a majority of the voters, and stays there."}
+	PropertyTrueDurability = Property{"True Durability",
+		"The entries, the term and the vote that a replica takes to be durable are on its disk, and it acts on each loss that it learns of."}
 	PropertySameState = Property{"Same State",
 		"State machines that have applied the same entries are in the same state."}
 	PropertyRepeatsIgnored = Property{"Repeats Ignored",

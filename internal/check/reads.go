@@ -68,7 +68,7 @@ func (c *Checker) leaderAtRead(i int, term core.Term) leaderAtRead {
 // checkLease checks that a leader answers a read from its lease only while no replica has led a later term, provided
 // that the clocks stay within the read's drift bound (dissertation §6.4.1). A read that was not released needs a round
 // like any other, and asked is updated to require it. That rule can fail only if there is another leader, so the basis
-// of the lease is checked too: a quorum has recently received this leader's messages, and therefore still votes for no
+// of the lease is checked too: a quorum has responded to recent messages of this leader, and therefore still votes for no
 // other candidate.
 func (c *Checker) checkLease(i int, asked *PendingRead, driftPPM uint32) *violation {
 	r := &c.replicas[i]
@@ -146,7 +146,7 @@ func (c *Checker) checkLeaseBasis(i int, driftPPM uint32) *violation {
 	if !c.promised(i, driftPPM) {
 		return c.violation(i, PropertyLeaseValidity,
 			"it leads term %d and relies on its lease at tick %d of its leadership, but the lease has expired: "+
-				"in %s, the latest messages that replicas have received from it were sent at ticks %v (by position), so no quorum received one within an election timeout of %d ticks, with clocks that differ by up to %d ppm",
+				"in %s, the latest messages to which it has responses were sent at ticks %v (by position), so no quorum responded to one within an election timeout of %d ticks, with clocks that differ by up to %d ppm",
 			r.st.Term, c.ledFor(i), members(c.configuration(i)), r.contact.sent, c.view.LeaseTicks(i), driftPPM)
 	}
 	return nil
@@ -155,7 +155,7 @@ func (c *Checker) checkLeaseBasis(i int, driftPPM uint32) *violation {
 // ledFor returns how long leader i has led, in its ticks, as its messages count them.
 func (c *Checker) ledFor(i int) uint64 { return c.view.Ticks(i) - c.replicas[i].contact.ledSince }
 
-// promised reports whether a quorum has received a message that leader i sent so recently
+// promised reports whether a quorum has responded to a message that leader i sent so recently
 // that an election timeout cannot have passed since by any clock. Clocks are read in
 // whole ticks, so each reading may be off by one.
 func (c *Checker) promised(i int, driftPPM uint32) bool {
@@ -175,13 +175,13 @@ func (c *Checker) leaseLasts(i int, ticks uint64, driftPPM uint32) bool {
 	return ticks*(million+uint64(driftPPM)) <= uint64(c.view.LeaseTicks(i)-1)*million
 }
 
-// quorumContact records which replicas have received a leader's messages, in the latest term in which it has sent any.
+// quorumContact records to which of its messages a leader has responses, in the latest term in which it has sent any.
 type quorumContact struct {
 	term     core.Term
 	round    uint64           // the highest that the leader has sent
-	reached  []uint64         // by position: the highest that each has received
+	reached  []uint64         // by position: the highest to which each has responded
 	ledSince uint64           // the leader's ticks when it began to lead
-	sent     []uint64         // by position: the send time of its latest message, in ticks since ledSince
+	sent     []uint64         // by position: the latest send time that each has echoed, in ticks since ledSince
 	requests [][]followerRead // by position: the latest requests of each follower, oldest first
 	// earlier holds the last value of reached in each earlier term, because a read may be answered in a later one.
 	earlier map[core.Term][]uint64
@@ -211,7 +211,7 @@ func (t *quorumContact) in(term core.Term) *quorumContact {
 	return t
 }
 
-// reachedIn returns, by position, the highest round that each replica has received in a term in which this one has led.
+// reachedIn returns, by position, the highest round that each replica has confirmed in a term in which this one has led.
 func (t *quorumContact) reachedIn(term core.Term) []uint64 {
 	if term < t.term {
 		return t.earlier[term]
@@ -228,13 +228,10 @@ func (c *Checker) noteRound(i int, term core.Term, sent, round uint64) {
 	}
 }
 
-// noteReceived records that replica k, which is in that term, has received a message of
-// that round from leader l, sent after leading for sent ticks.
-func (c *Checker) noteReceived(l, k int, term core.Term, sent, round uint64) {
-	if l < 0 {
-		return
-	}
-	if t := &c.replicas[l].contact; t.term == term {
+// noteResponse records what the response m tells leader i. A leader is judged by what it has been told, not by what happens
+// to be true, so that a quorum that it has miscounted is reported even if the missing response is on its way.
+func (c *Checker) noteResponse(i int, m *core.Message, sent, round uint64) {
+	if t, k := &c.replicas[i].contact, c.position(m.From); k >= 0 && t.term == m.Term {
 		t.reached[k] = max(t.reached[k], round)
 		t.sent[k] = max(t.sent[k], sent)
 	}
@@ -328,8 +325,8 @@ func (c *Checker) checkRequestConfirmed(i int, m *core.Message) *violation {
 }
 
 // checkConfirmed: after the read arrived, a quorum was still in the leader's term. The quorum is one of a configuration
-// that was in effect then or later; its voters have received messages that the leader has sent since, and were in no
-// later term.
+// that was in effect then or later; its voters have responded, in that term, to messages that the leader has sent
+// since.
 //
 // That holds even if the leader has stepped down since, or leads again. A confirmed read may still be answered then, once
 // the state machine has caught up, but an unconfirmed one must be refused.

@@ -87,8 +87,42 @@ var brokenReads = []breakage{
 			w.send(m)
 			q := w.c.OnRead(0, false)
 			w.receive(m)
+			w.echo(m)
 			w.round(0, 1, 2)
 			w.answerRead(0, q)
+		},
+	},
+	{
+		name: "the confirmation is still on its way", property: PropertyReadsConfirmed, replica: 0,
+		values: []string{"sent round 0", "[0 0 0]"},
+		breaks: func(w *fakeWorld) {
+			q := w.c.OnRead(0, false)
+			m := w.heartbeat(0, 1, 3)
+			m.AppendEntries.Round = 1
+			w.send(m)
+			w.receive(m)
+			w.answerRead(0, q)
+		},
+	},
+	{
+		name: "a lease rests on a response that is still on its way", property: PropertyLeaseValidity, replica: 0,
+		values: []string{"has expired", "[0 0 0]"},
+		breaks: func(w *fakeWorld) {
+			w.atOnce = true
+			m := w.heartbeat(0, 1, 3)
+			w.send(m)
+			w.receive(m)
+			w.askLease(0)
+		},
+	},
+	{
+		name: "a campaign on request while a leader is heard", property: PropertyStickiness, replica: 1,
+		values: []string{"0 ticks ago"},
+		breaks: func(w *fakeWorld) {
+			w.atOnce = true
+			w.round(0, 1, 1)
+			w.c.OnRequest(1, nil)
+			w.preCandidate(1)
 		},
 	},
 	{

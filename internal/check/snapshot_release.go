@@ -33,7 +33,8 @@ type storedSnapshots struct {
 	// added is set if a snapshot was added in the current event. checkAfterEvent then calls checkSnapshotCount.
 	added bool
 	// receivedIndex is the index of the last snapshot that came from a leader. compaction.go reads it.
-	receivedIndex core.Index
+	// receivedBefore is its previous value, which returns if the storage discards that snapshot as damaged.
+	receivedIndex, receivedBefore core.Index
 	// restoring lists the snapshots of the unfinished restore tasks, in order.
 	restoring []snapshotID
 
@@ -56,13 +57,20 @@ func (s *storedSnapshots) noteWrite(w *replica.Write) {
 	switch {
 	case w.PublishSet:
 		s.add(&w.Publish)
-	case w.ChunkSet && w.Chunk.Last && !w.SnapshotFailed: // the storage sets that if it discards the bytes as damaged
+	case w.ChunkSet && w.Chunk.Last:
+		s.receivedBefore = s.receivedIndex
 		s.receivedIndex = w.Chunk.Snapshot.Index
 		s.add(&w.Chunk.Snapshot)
 	}
 	for k := range w.Released {
 		s.remove(&w.Released[k])
 	}
+}
+
+// noteFailed records that the storage has discarded a snapshot from a leader.
+func (s *storedSnapshots) noteFailed(snapshot *core.Snapshot) {
+	s.remove(snapshot)
+	s.receivedIndex = s.receivedBefore
 }
 
 func (s *storedSnapshots) add(snapshot *core.Snapshot) {

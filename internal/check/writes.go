@@ -22,15 +22,21 @@ type writtenState struct {
 	keepBytes uint64
 }
 
-// checkSubmit records a write of replica i for the checks of snapshots and of acknowledgements, and checks that it was needed.
+// checkSubmit records a write of replica i for the checks of snapshots and of acknowledgements, and checks that it is true and needed.
 func (c *Checker) checkSubmit(i int, w *replica.Write) *violation {
 	r := &c.replicas[i]
+	r.told.submitted = w.Seq
 	r.stored.noteWrite(w)
 	if from := replacesFrom(w); from != 0 {
 		r.replaced.note(from, r.core.Status().Term) // w may remove the entries from that index on
 	}
 	if w.PublishSet {
 		r.pace.notePublish(w.Seq)
+	}
+	if w.HardStateSet {
+		if v := c.checkHardState(i, &w.HardState); v != nil {
+			return v
+		}
 	}
 	return c.checkWriteHasNews(i, w)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // A replica is blocked while its disk is full or its state machine waits for a snapshot.
@@ -44,7 +45,7 @@ func (s *step) checkBlocked() {
 		p := s.peer(id)
 		return unblocked(id) && (id == s.ID() || (!p.Missing && !p.Unfit && p.QuietTicks < s.Config.ElectionTicks))
 	}
-	if before := &s.configuration; c.Index > before.Index && quorum(before, able) && !quorum(&c, unblocked) {
+	if before := &s.configuration; c.Index > before.Index && spec.Quorum(before, able) && !spec.Quorum(&c, unblocked) {
 		violate(ableQuorum, "replica %d changes to the voters %v, whose quorum needs a blocked replica", s.ID(), c.Voters)
 	}
 }
@@ -57,7 +58,7 @@ func (n *Node) lacksQuorum(c *core.Configuration) bool {
 			silent = append(silent, p.ID)
 		}
 	})
-	return len(silent) > 0 && !quorum(c, func(id core.ReplicaID) bool { return !slices.Contains(silent, id) })
+	return len(silent) > 0 && !spec.Quorum(c, func(id core.ReplicaID) bool { return !slices.Contains(silent, id) })
 }
 
 // checkPromotions checks the learners that a leader has promoted according to plan.

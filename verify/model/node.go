@@ -5,12 +5,16 @@
 // A Node is a replica with its disk and its state machine. It is plain data that can be cloned and hashed. A Host
 // performs the actions of a node's core, and leaves the network to its Observer. properties.go has the properties of a
 // cluster, and rules.go the rules for a single step. Neither uses the core's code to decide what is correct.
+//
+// The simulators have their rules in package check, whose Checker records the history of one run. A search clones and merges
+// states, so its rules must judge a step by that state alone. The two share only the definitions in package spec.
 package model
 
 import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // Node is a replica with its disk and its state machine.
@@ -159,13 +163,13 @@ type Corruption struct {
 func (n *Node) Corrupt(c Corruption) {
 	hard, log := &n.Disk.HardState, &n.Disk.Log
 	lost := log.Last().EntryID
-	if hard.Missing == (core.EntryID{}) || upToDate(lost, n.lost) {
+	if hard.Missing == (core.EntryID{}) || spec.UpToDate(lost, n.lost) {
 		n.lost = lost
 	}
 	if c.Unknown {
 		lost.Term = core.TermUnknown
 	}
-	if upToDate(lost, hard.Missing) {
+	if spec.UpToDate(lost, hard.Missing) {
 		hard.Missing = lost
 	}
 	hard.Commit = min(hard.Commit, c.From-1)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // The five safety properties of the dissertation's figure 3.2.
@@ -188,7 +189,7 @@ func checkDurableBeforeElected(c *Claim, nodes []*Node) {
 		n := find(nodes, id) // A voter that has moved to a later term no longer shows its vote.
 		return n != nil && (n.Disk.HardState.Term > c.term || (n.Disk.HardState.Term == c.term && n.Disk.HardState.Vote == c.replica))
 	}
-	if !quorum(&c.before, voted) {
+	if !spec.Quorum(&c.before, voted) {
 		violate(durableBeforeElected, "replica %d is elected in term %d without the durable votes of a quorum", c.replica, c.term)
 	}
 }
@@ -202,7 +203,7 @@ func (h *History) checkDurableBeforeCommitted(c *Claim, p Position, nodes []*Nod
 		violate(durableBeforeCommitted, "replica %d commits entry %v, which no leader has committed", c.replica, p.EntryID)
 	}
 	// A step may commit a configuration, append the next one, and commit more under that.
-	if !quorum(&c.before, holds) && (p.Index <= c.before.Index || !quorum(&c.after, holds)) {
+	if !spec.Quorum(&c.before, holds) && (p.Index <= c.before.Index || !spec.Quorum(&c.after, holds)) {
 		violate(durableBeforeCommitted, "replica %d commits entry %v, which is not on the disks of a quorum", c.replica, p.EntryID)
 	}
 }
@@ -212,25 +213,6 @@ func (s *step) checkReadsCurrent(read core.ReadReady, asked request) {
 		violate(readsCurrent, "replica %d may answer a read as of index %d, but %d was committed before the read began",
 			s.ID(), read.Index, asked.floor)
 	}
-}
-
-// quorum reports whether yes holds for a majority of the voters and, in a joint configuration, of the outgoing voters.
-func quorum(c *core.Configuration, yes func(core.ReplicaID) bool) bool {
-	majority := func(voters []core.ReplicaID) bool {
-		n := 0
-		for _, id := range voters {
-			if yes(id) {
-				n++
-			}
-		}
-		return 2*n > len(voters)
-	}
-	return majority(c.Voters) && (len(c.Outgoing) == 0 || majority(c.Outgoing))
-}
-
-// upToDate reports whether a log that ends in a is at least as up to date as one that ends in b (§3.6.1).
-func upToDate(a, b core.EntryID) bool {
-	return a.Term > b.Term || (a.Term == b.Term && a.Index >= b.Index)
 }
 
 func find(nodes []*Node, id core.ReplicaID) *Node {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
 // The rules for one step of one replica. A broken rule often needs more replicas or terms than a scope has before it
@@ -138,7 +139,7 @@ func (s *step) checkVote(m *core.Message) {
 	if m.Term > before.Term {
 		vote = 0
 	}
-	want := !s.sticky(v) && upToDate(v.Last, before.Last) && upToDate(v.Last, before.Missing)
+	want := !s.sticky(v) && spec.UpToDate(v.Last, before.Last) && spec.UpToDate(v.Last, before.Missing)
 	if !v.Pre {
 		want = (want && vote == 0) || vote == m.From
 	}
@@ -230,7 +231,7 @@ func (s *step) checkMissing() {
 	if s.after.Missing == s.before.Missing || lost.Term > s.after.Term {
 		return
 	}
-	if !upToDate(d.Log.Last().EntryID, lost) && !upToDate(d.Latest().EntryID, lost) {
+	if !spec.UpToDate(d.Log.Last().EntryID, lost) && !spec.UpToDate(d.Latest().EntryID, lost) {
 		violate(missingRule, "replica %d no longer misses the entries up to %v, with entries up to %v and a snapshot at %v on its disk",
 			s.ID(), lost, d.Log.Last().EntryID, d.Latest().EntryID)
 	}
@@ -286,7 +287,7 @@ func (s *step) peer(id core.ReplicaID) (found core.Progress) {
 func (s *step) checkQuorum() {
 	heard := func(id core.ReplicaID) bool { return id == s.ID() || s.peer(id).QuietTicks < s.Config.ElectionTicks }
 	afterwards := s.Raft.Configuration() // as a last resort, the leader may have promoted a learner in this step
-	if s.after.Role == core.RoleLeader && !quorum(&s.configuration, heard) && !quorum(&afterwards, heard) {
+	if s.after.Role == core.RoleLeader && !spec.Quorum(&s.configuration, heard) && !spec.Quorum(&afterwards, heard) {
 		violate(quorumRule, "replica %d still leads term %d", s.ID(), s.after.Term)
 	}
 }

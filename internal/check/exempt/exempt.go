@@ -127,7 +127,7 @@ var table = [Count]struct{ name, undetected string }{
 		"A command that a state machine of the user's wrongly calls a repeat, unless its client is told that it took effect."},
 
 	EarlyCampaign: {"early-campaign",
-		"A campaign before the election timeout by a former leader, by a sole voter, or on request."},
+		"A campaign before the election timeout by a former leader or a sole voter."},
 	RejectionInMargin: {"rejection-in-margin",
 		"A vote that is rejected without cause, between one and two election timeouts after a leader's message."},
 	RejectionByLostDisk: {"rejection-by-lost-disk",
