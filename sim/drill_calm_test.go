@@ -15,7 +15,6 @@ func afterFaults(t *testing.T, procedure string, trace func(*TraceEvent)) *world
 	s := scenario.Bench()
 	s.Replicas = 5
 	s.FaultNanos = 2e9
-	s.Strict = true
 	s.LeaveDown = 1
 	s.SlowDisk = scenario.SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
 	w := newTestWorld(t, &Options{Seed: 1, Scenario: &s, Trace: trace})

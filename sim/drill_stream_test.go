@@ -11,7 +11,7 @@ import (
 // streaming returns a scenario without faults whose drill sends a snapshot of 32 chunks.
 func streaming() Scenario {
 	s := Plain()
-	s.FaultNanos, s.Drill, s.Strict = 500e6, "stream", true
+	s.FaultNanos, s.Drill = 500e6, "stream"
 	s.Traffic.Keys, s.Traffic.ValueBytes = 4, 16
 	s.HugeBytes, s.Limits.ChunkBytes, s.Limits.TrailingBytes = 4<<10, 128, 0
 	return s

@@ -3,6 +3,7 @@ package sim
 import (
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
@@ -18,7 +19,7 @@ func TestLossThatLooksLikeDamage(t *testing.T) {
 		l.leader = w.leader()
 		l.victim, l.term = (l.leader+1)%s.Replicas, w.hosts[l.leader].role.term
 		if damaged {
-			l.sawMissingReport(&w.hosts[l.leader], w.hosts[l.victim].id)
+			l.sawEvent(&w.hosts[l.leader], core.Event{Kind: core.EventEntriesMissing, Replica: w.hosts[l.victim].id})
 		}
 		for range 2 * noticedWithin {
 			w.runUntil(w.now + electionNanos(&s))

@@ -90,7 +90,7 @@ func TestFailedRestoreIsToldInItsOwnWords(t *testing.T) {
 // voter, and must step down.
 func TestLeaderWithADecayedSnapshotMakesWay(t *testing.T) {
 	s, err := sim.ParseScenario([]byte(`{
-		"replicas": 3, "strict": true, "fault_nanos": 3000000000, "leave_cut": "chain",
+		"replicas": 3, "fault_nanos": 3000000000, "leave_cut": "chain",
 		"snapshot_bytes": 1, "limits": {"trailing_bytes": 0},
 		"faults": ["restore-fail"], "nemesis": {"every_nanos": 50000000, "duration_nanos": 2000000000},
 		"traffic": {"clients": 2, "rate_per_second": 3},

@@ -21,7 +21,6 @@ func eventful() Scenario {
 		scenario.FaultCrash, scenario.FaultPowerOne, scenario.FaultClockJump, scenario.FaultDiskSector, scenario.FaultDiskSectors, scenario.FaultDiskTail, scenario.FaultDiskFull,
 		scenario.FaultPause)
 	s.Nemesis = scenario.NemesisScenario{EveryNanos: 500e6, DurationNanos: 700e6}
-	s.Strict = true
 	return s
 }
 

@@ -173,6 +173,48 @@ func TestLayerMayHoldEverythingUntilFlush(t *testing.T) {
 	}
 }
 
+// A dropper is a correct layer that drops every seventh message.
+type dropper struct {
+	replica.Host
+	sent int
+}
+
+func (d *dropper) Send(m *core.Message) {
+	d.sent++
+	if d.sent%7 != 0 {
+		d.Host.Send(m)
+	}
+}
+
+// Dropped messages may delay the recovery, but they make no replica look wrong.
+func TestLayerMayDropMessages(t *testing.T) {
+	for seed := range testsize.Pick[uint64](5, 100) {
+		r := Run(&Options{Seed: seed, Focus: "rough", Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return &dropper{Host: next} }})
+		if r.Verdict == Safety {
+			t.Errorf("seed %d: %s: %s", seed, r.Failure.Property, r.Failure.Detail)
+		}
+	}
+}
+
+// The checks of single steps judge what the replica does, even if a layer holds that back.
+func TestLayerHidesNoMistake(t *testing.T) {
+	large := []core.Entry{{Data: make([]byte, 1<<20)}, {Data: make([]byte, 1<<20)}}
+	for name, mistake := range map[string]func(replica.Host){
+		"a write": func(h replica.Host) { h.Submit(&replica.Write{Seq: 1000, Keep: 1, KeepBytes: 1 << 40}) },
+		"a task":  func(h replica.Host) { h.Apply(&replica.Task{Kind: replica.TaskApply, Entries: large}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := quietWorld(t, 1, nil)
+			w.options.Host = func(_ core.ReplicaID, next replica.Host) replica.Host { return &deferrer{Host: next} }
+
+			mistake(w.hosts[w.leader()].layered())
+			if w.failure == nil || w.failure.Property != propertyBounds.Name {
+				t.Errorf("%+v, want %q", w.failure, propertyBounds.Name)
+			}
+		})
+	}
+}
+
 func TestLayerDoesNotHideAnUntrueAnswer(t *testing.T) {
 	w, _ := quietWorld(t, 1, nil)
 	w.options.Host = func(_ core.ReplicaID, next replica.Host) replica.Host { return &deferrer{Host: next} }

@@ -5,8 +5,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// A replica that exceeds a limit only needs more memory than its operator has allowed, and a run has plenty. So in a
-// Strict scenario the monitor measures what the replica does. Package check and monitor_limits.go cover the other limits.
+// A replica that exceeds a limit only needs more memory than its operator has allowed, and a run has plenty. So the
+// monitor measures what the replica does. Package check and monitor_limits.go cover the other limits.
 
 // appendsInFlight are the consecutive appends that a leader has pipelined to one peer, and that are not acknowledged.
 type appendsInFlight struct {

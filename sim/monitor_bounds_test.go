@@ -50,7 +50,6 @@ func TestBounds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, _ := quietWorld(t, 1, func(s *Scenario) {
-				s.Strict = true
 				s.Limits.InflightMessages = 3
 				s.Limits.InflightBytes = 10 * entryBytes
 				s.Limits.ApplyBytes = 4 * entryBytes

@@ -8,7 +8,7 @@ import (
 )
 
 // A replica that campaigns late, miscounts ballots or leaves a request unanswered only delays an election, and another
-// replica usually wins it. The cluster stalls only if no other replica can. So in a Strict scenario the monitor keeps
+// replica usually wins it. The cluster stalls only if no other replica can. So the monitor keeps
 // its own timer and its own tally for each replica, and compares them with what the replica does, faults or not.
 
 // elections is what a monitor knows of the elections in which a process takes part.

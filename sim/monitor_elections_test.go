@@ -5,11 +5,10 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // Each case tells the monitor of something that the replica never saw or did, so the replica seems to misbehave.
-func TestStrictChecks(t *testing.T) {
+func TestStepChecks(t *testing.T) {
 	for want, do := range map[string]func(leader, follower *replicaMonitor){
 		"has not answered the vote request": func(l, f *replicaMonitor) {
 			f.elections.unanswered, f.elections.heldAtMost = bitOf(l.id), 0
@@ -33,18 +32,13 @@ func TestStrictChecks(t *testing.T) {
 			f.transfers.checkTakesOver(&core.Message{Kind: core.KindTimeoutNow, From: l.id, Term: f.role.term,
 				TimeoutNow: core.TimeoutNow{Last: f.replica.Core().Status().Last}})
 		},
-		"to be durable, but its disk has": func(_, f *replicaMonitor) {
-			f.writes.submitted++
-			f.disk.memory = replica.NewMemory(core.Configuration{})
-			f.checkDurable()
-		},
 		"unasked": func(l, f *replicaMonitor) { l.transfers.checkCause(f.id) },
 		"has responded within its election timeout": func(l, _ *replicaMonitor) {
 			l.stepDowns.afterTurn(&core.SoftState{Role: core.RoleFollower, Term: l.role.term})
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			w, _ := quietWorld(t, 1, func(s *Scenario) { s.Strict, s.Traffic.RatePerSecond = true, 1 })
+			w, _ := quietWorld(t, 1, func(s *Scenario) { s.Traffic.RatePerSecond = 1 })
 			w.runUntil(6 * electionNanos(w.scenario))
 			l := w.leader()
 			follower := w.hosts[(l+1)%3].checks()

@@ -18,8 +18,7 @@ import (
 //	querying      the state machine to run its query            none                    no: a query cannot be taken back
 //
 // After 2 T, the replica promises to refuse the read with RefusedTimeout. The bound on a confirmed read does not apply while the
-// host declares that the state machine makes progress. Neither bound is checked behind a layer, which is user code between the
-// host and the replica (Options.Host), because that may hold a refusal back.
+// host declares that the state machine makes progress.
 //
 // The monitor does not see which read is in which stage. It only counts the reads of each stage. But reads leave the confirmed
 // stage in the order in which they have entered it. So if that stage has been occupied for 2 T, and no read has left it, the
@@ -44,8 +43,7 @@ type readWaitCheck struct {
 	leaderWait    leaderWait // for the unconfirmed stage
 	confirmedWait confirmedWait
 
-	// checkDue is set by beforeTicks if afterTicks has anything to check: a read is unconfirmed or confirmed, and there is
-	// no layer.
+	// checkDue is set by beforeTicks if afterTicks has anything to check: a read is unconfirmed or confirmed.
 	checkDue bool
 	// machineFit is the host's latest argument of replica.Replica.SetMachineFit.
 	machineFit bool
@@ -109,7 +107,7 @@ func (rc *readWaitCheck) toggleMachineFit() bool {
 // up to date with what has happened before those ticks.
 func (rc *readWaitCheck) beforeTicks(n uint64) {
 	h := rc.host
-	rc.checkDue = rc.notYetQuerying() > 0 && h.layer == nil
+	rc.checkDue = rc.notYetQuerying() > 0
 	if !rc.checkDue {
 		return
 	}

@@ -1,9 +1,5 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
-)
-
 // A replica that refused every read with RefusedTimeout at once would meet the bounds of monitor_reads.go. This file has the
 // opposite bound, which monitor_refusals.go applies to each such refusal: some read that the replica has not ended yet must have
 // arrived at least 2 T ago. T is the minimum election timeout.
@@ -14,10 +10,6 @@ import (
 // mayTimeOut reports whether the replica may refuse a read with RefusedTimeout now.
 func (rc *readWaitCheck) mayTimeOut() bool {
 	h, now := rc.host, rc.host.clock.Delivered
-	if h.layer != nil {
-		h.w.excuse(exempt.Layered) // user code around the replica may be holding the refusal of the old read
-		return true
-	}
 	if rc.oldReadFoundAt == now {
 		return true // the old read may have been refused already, earlier in this tick
 	}

@@ -48,9 +48,6 @@ func (sc *readStepCheck) noteRequest(m *core.Message) {
 // mustSettle reports whether the ReadIndexResponse m must confirm or refuse a read. It is called before the replica, whose
 // status is s, receives m.
 func (sc *readStepCheck) mustSettle(m *core.Message, s *core.Status) bool {
-	if sc.host.layer != nil {
-		return false // a user's layer may have kept a later request from the monitor
-	}
 	if sc.overlapped && m.ReadIndexResponse.Refused == core.RefusedReadsFull {
 		// The leader has too many reads to accept this request, but still serves the earlier ones. Their reads stay unconfirmed,
 		// so a duplicate of this response finds reads waiting, and rightly settles none.
@@ -77,8 +74,7 @@ func (sc *readStepCheck) checkOverlap(gaveResults bool) {
 	sc.overlapped = true
 
 	readsLeftOut := h.replica.Core().CanOverlapReads()
-	answeredEarly := gaveResults && h.layer == nil // a user's layer may pass on earlier results at any time
-	if readsLeftOut || answeredEarly {
+	if readsLeftOut || gaveResults {
 		h.fail(propertyPromises, "after OverlapReads it must begin a round or request for all waiting reads, and answer none")
 	}
 }

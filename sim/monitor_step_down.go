@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
-// This file checks that a leader steps down only for a cause (propertyLeaderKept), in a Strict scenario. A needless step-down
+// This file checks that a leader steps down only for a cause (propertyLeaderKept). A needless step-down
 // costs an election, after which the cluster works again, so no other check would notice it during faults.
 //
 // These are the only permitted causes. T is the shortest minimum election timeout of the run.

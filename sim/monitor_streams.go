@@ -9,7 +9,7 @@ import (
 
 // This file checks when a leader begins and ends its snapshot transfers (propertySnapshotProgress). Here a transfer is always
 // that of a snapshot, and the leader's record of one is Progress.Stream. monitor_streams_chunks.go checks the sender in between,
-// and monitor_streams_incoming.go the receiver. All three apply if Scenario.Strict is set, as it is in every drawn scenario.
+// and monitor_streams_incoming.go the receiver.
 //
 // The snapshots of a simulation are small, so a transfer that begins late or starts over still completes, and no other check
 // would notice. A real snapshot that starts over whenever the leader takes a newer one may never arrive.

@@ -5,7 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 )
 
-// This file checks that a leader keeps a snapshot transfer moving (propertySnapshotProgress), in a Strict scenario.
+// This file checks that a leader keeps a snapshot transfer moving (propertySnapshotProgress).
 // monitor_streams.go checks when a transfer begins and ends.
 //
 // The leader sends a snapshot in chunks: one at a time, or a window of several. The peer accepts them only in order, and responds

@@ -5,7 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
 )
 
-// This file checks the stages of a leadership transfer (dissertation §3.10), in a Strict scenario. A transfer that stalls
+// This file checks the stages of a leadership transfer (dissertation §3.10). A transfer that stalls
 // ends in an ordinary election, and one that was needless ends with another good leader. Either way the cluster recovers, so
 // no other check would notice.
 //

@@ -58,7 +58,7 @@ func TestEveryFieldOfAMessageIsCompared(t *testing.T) {
 
 // A message that is decoded differently from how it was sent fails the run.
 func TestDecodedMessageIsCompared(t *testing.T) {
-	w, _ := quietWorld(t, 1, func(s *Scenario) { s.Strict = true })
+	w, _ := quietWorld(t, 1, nil)
 	for end := w.now + 1e9; w.failure == nil && w.now < end; w.runUntil(w.now + 1e5) {
 		for i := range w.packets.slots {
 			if sent := w.packets.slots[i].sent; sent != nil {

@@ -19,7 +19,7 @@ import (
 
 // RunOf returns the options for the runs that branch off s, whose outcome was out.
 func RunOf(s *Single, out *SingleOutcome) sim.Options {
-	o := sim.Options{Seed: s.Seed, Focus: out.Focus, Lenient: !out.Result.Scenario.Strict, Scenario: s.Scenario,
+	o := sim.Options{Seed: s.Seed, Focus: out.Focus, Scenario: s.Scenario,
 		Workload: s.Workload, Disk: s.Disk, Host: s.Host}
 	if r := s.Repro; r != nil {
 		o.MaxNanos, o.MaxDecisions = r.MaxNanos, r.MaxDecisions

@@ -311,7 +311,6 @@ func (r *Repro) Options() (*sim.Options, error) {
 		return nil, err
 	}
 	drawn := scenario.Draw(choice.Replay(r.Tape), focus)
-	drawn.Strict, o.Lenient = r.Scenario.Strict, !r.Scenario.Strict
 	same, err := sameJSON(drawn, r.Scenario)
 	if err != nil {
 		return nil, err

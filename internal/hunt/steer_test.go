@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/check"
-	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -154,15 +153,5 @@ func TestFailingBranchReplays(t *testing.T) {
 	}
 	if again, err := s.Run(); err != nil || !again.Repeated() || !slices.Equal(s.Repro.Forks, out.Forks) {
 		t.Errorf("the replay is another run: %v; forks %v", err, s.Repro.Forks)
-	}
-}
-
-// A run that was recorded before scenarios were strict replays from its whole tape, without the later checks.
-func TestLenientRunReplays(t *testing.T) {
-	so := &sim.Options{Seed: 1, Focus: "P", Lenient: true, Source: choice.NewRecording(1)}
-	r := sim.Run(so)
-	again, err := (&Single{Repro: reproOf(OutcomeOf(r, so.Focus), so, r)}).Run()
-	if err != nil || !again.Repeated() || again.Loose || again.Result.Scenario.Strict {
-		t.Errorf("%v; repeated %t, loose %t", err, again.Repeated(), again.Loose)
 	}
 }

@@ -246,6 +246,16 @@ func TestScenarioAsText(t *testing.T) {
 	}
 }
 
+// Scenarios that v0.10.0 has saved may have the field strict.
+func TestParseIgnoresStrict(t *testing.T) {
+	for _, text := range []string{`{"strict": true, "replicas": 5}`, `{"replicas": 5, "strict": false}`} {
+		s, err := ParseScenario([]byte(text))
+		if err != nil || s.Replicas != 5 || s.ElectionTicks != Plain().ElectionTicks {
+			t.Errorf("%s gives %+v, %v", text, s, err)
+		}
+	}
+}
+
 // Scenarios that v0.10.0 has saved may have the field plain_responses.
 func TestParseIgnoresPlainResponses(t *testing.T) {
 	s, err := ParseScenario([]byte(`{"host": {"plain_responses": true, "any_order": true}}`))

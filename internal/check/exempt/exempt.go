@@ -83,8 +83,6 @@ const (
 	EntriesDiscarded
 
 	// Whole groups of checks.
-	NotStrict
-	Layered
 	NoElectableReplica
 	NoConvergence
 	LeaderNotSteady
@@ -222,10 +220,6 @@ var table = [Count]struct{ name, undetected string }{
 	EntriesDiscarded: {"entries-discarded",
 		"A storage that discards intact entries after damage, if it has removed a segment, or its snapshot is lost or replaces them."},
 
-	NotStrict: {"not-strict",
-		"What only Scenario.Strict checks, in a scenario without it."},
-	Layered: {"layered",
-		"What only Scenario.Strict checks, and reads that wait too long or time out early, behind a host of the user's."},
 	NoElectableReplica: {"no-electable-replica",
 		"A cluster that does not recover, if permanent faults leave no replica electable."},
 	NoConvergence: {"no-convergence",

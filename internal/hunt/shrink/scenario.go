@@ -96,7 +96,7 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	add(func(one *sim.Scenario) { one.FaultNanos = min(one.FaultNanos, s.best.Failure.At+1) })
 	to := plain()
 	leaves(reflect.ValueOf(&to).Elem(), nil, func(path []int, value reflect.Value) {
-		if field := value.Addr().Interface(); field == &to.Strict || field == &to.Calm || field == &to.Reflexes {
+		if field := value.Addr().Interface(); field == &to.Calm || field == &to.Reflexes {
 			return // fewer checks make no run simpler, and reflexes go one at a time
 		} else if field == &to.PersistentState && !s.best.Scenario.PersistentState {
 			return // it would reshuffle the changes, and a failure saved without this field would shrink to another run
