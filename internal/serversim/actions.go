@@ -9,6 +9,7 @@ var actions map[plan.Kind]func(*Step)
 func init() { // steps start other steps, so an initializer would depend on itself
 	actions = map[plan.Kind]func(*Step){
 		plan.AbandonedRemoval:  (*Step).abandonedRemoval,
+		plan.AddLearners:       (*Step).addLearners,
 		plan.Backlog:           (*Step).backlog,
 		plan.Backups:           (*Step).backups,
 		plan.BadCredentials:    (*Step).badCredentials,
@@ -71,6 +72,7 @@ func init() { // steps start other steps, so an initializer would depend on itse
 		plan.Transfer:          (*Step).transfer,
 		plan.Upgrade:           (*Step).upgrade,
 		plan.Wipe:              (*Step).wipe,
+		plan.WipeFounder:       (*Step).wipeFounder,
 		plan.WrongDirectory:    (*Step).wrongDirectory,
 		plan.WrongFlags:        (*Step).wrongFlags,
 		plan.WrongMembers:      (*Step).wrongMembers,

@@ -13,13 +13,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Faults explain almost anything, and the operator's retries hide the rest. So every run ends in calm. Each quantity that
+// Faults explain almost anything, and the operator's retries hide the rest. So every long run ends in calm. Each quantity that
 // adapts to faults must return to its normal range, and the earlier facts then stop permitting failures. After that,
 // requests and one more procedure must succeed.
 
 // endInCalm follows the recovery from the last step.
 func (w *World) endInCalm() {
-	w.checkLoaded()
 	if w.hasUserWorkload() { // its state machine may be slow, and its calls may fail by themselves
 		return
 	}

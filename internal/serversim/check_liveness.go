@@ -173,7 +173,7 @@ func Delayed(err error, delay time.Duration) error { return delayedError{err, de
 // Await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
 func (w *World) Await(what string, attempt func(context.Context) error) bool {
 	bound := recoveryBound
-	const pause = RestartDelay + time.Millisecond // attempts must not keep step with the restarts of a replica
+	pause := min(RestartDelay, w.Plan.ElectionTimeout()/3) + time.Millisecond // attempts must not keep step with the restarts of a replica
 	for began := w.Now(); w.Context().Err() == nil; Sleep(w.Context(), pause) {
 		ctx, cancel := context.WithTimeout(w.Context(), AttemptTimeout)
 		err := attempt(ctx)
@@ -202,7 +202,11 @@ func (c *Cluster) Converged(ctx context.Context) error {
 		want.Voters = append(want.Voters, n.id)
 	}
 	slices.Sort(want.Voters)
-	c.world.locked(func() { want.Learners = slices.Clone(c.idle) })
+	var doubtful []core.ReplicaID
+	c.world.locked(func() {
+		want.Learners = slices.Sorted(slices.Values(c.idle))
+		doubtful = slices.Clone(c.doubtful)
+	})
 	for _, n := range members {
 		p := n.serving()
 		if p == nil {
@@ -216,7 +220,8 @@ func (c *Cluster) Converged(ctx context.Context) error {
 			return fmt.Errorf("%v: %w", n, err)
 		}
 		got := &st.Configuration
-		if !slices.Equal(got.Voters, want.Voters) || !slices.Equal(got.Learners, want.Learners) || len(got.Outgoing) > 0 ||
+		learners := slices.DeleteFunc(slices.Clone(got.Learners), func(id core.ReplicaID) bool { return slices.Contains(doubtful, id) })
+		if !slices.Equal(got.Voters, want.Voters) || !slices.Equal(learners, want.Learners) || len(got.Outgoing) > 0 ||
 			got.Index > st.Commit {
 			return fmt.Errorf("%v has the voters %v and the learners %v; want %v and %v, committed", n, got.Voters, got.Learners,
 				want.Voters, want.Learners)
@@ -226,7 +231,7 @@ func (c *Cluster) Converged(ctx context.Context) error {
 				return fmt.Errorf("%v has %v at %q instead of %q", n, other, got.Member(m.ID).Address, m.Address)
 			}
 		}
-		if v := p.Server.Version(); v.Cluster != c.allowedVersion() && len(want.Learners) == 0 {
+		if v := p.Server.Version(); v.Cluster != c.allowedVersion() && len(got.Learners) == 0 {
 			return fmt.Errorf("%v is at cluster version %d of %d", n, v.Cluster, v.Supported)
 		}
 	}
@@ -243,8 +248,7 @@ func (w standalone) AwaitRecovery() {
 	}
 	ok = ok && w.Await("settling", func(context.Context) error { return w.workload.Settled(c) })
 	ok = ok && w.Await("the snapshots that the options call for", c.keepsSnapshots)
-	ok = ok && w.Await("a handshake between every two members", c.allHaveMet)
-	if ok {
+	if ok && w.Plan.EndsInCalm() && w.Await("a handshake between every two members", c.allHaveMet) {
 		c.knock()
 	}
 	w.Network.ExpireHalfOpen()

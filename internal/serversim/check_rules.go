@@ -103,6 +103,9 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 	case m.Kind == core.KindAppendEntries && m.Term > o.led:
 		o.led, moment = m.Term, plan.Elected
 		o.noteLeader(m.Term, m.From)
+		if o.world.Plan.Dense {
+			o.world.volley()
+		}
 	case m.Kind == core.KindTimeoutNow:
 		moment = plan.TimeoutNow
 	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindInstallSnapshotResponse:

@@ -14,6 +14,7 @@ import (
 func (w *World) tearDown() {
 	done := make(chan struct{})
 	go func() {
+		w.volleyCalls.running.Wait()
 		w.others.Wait()
 		w.supervisors.Wait()
 		close(done)
@@ -23,6 +24,7 @@ func (w *World) tearDown() {
 	case <-time.After(recoveryBound):
 	}
 	w.Host.Kill(false)
+	w.FrailHost.Kill(false)
 	time.Sleep(time.Minute) // for dials and timeouts that outlive their callers
 	if stacks := othersInBubble(); len(stacks) > 0 {
 		w.Fail(plan.NoLeak, fmt.Sprintf("%d goroutines remain after all replicas and clients have stopped:\n%s",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/engine/streams"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 )
 
 // Origin says how a cluster began.
@@ -42,6 +44,8 @@ type Cluster struct {
 	nodes    []*Node // the members that should be running
 	highest  core.ReplicaID
 	idle     []core.ReplicaID // members that never start
+	doubtful []core.ReplicaID // learners that never start, and that may or may not be members
+	struck   *Node            // the target of the latest step, in a dense plan
 	ended    bool
 	incident *incident // the latest corruption
 }
@@ -85,6 +89,24 @@ func (c *Cluster) Slots() (slots []int) {
 	return slots
 }
 
+// AnySlot draws the slot for a request. In a dense plan, it prefers the target of the latest step until the steps have ended.
+func (c *Cluster) AnySlot(r *rand.Rand) int {
+	var struck *Node
+	c.world.locked(func() { struck = c.struck })
+	if struck != nil && !c.world.Ending() && r.IntN(3) == 0 {
+		return struck.Slot
+	}
+	slots := c.Slots()
+	return slots[r.IntN(len(slots))]
+}
+
+// noteStruck makes AnySlot prefer a node.
+func (n *Node) noteStruck() {
+	if c := n.cluster; c.world.Plan.Dense {
+		c.world.locked(func() { c.struck = n })
+	}
+}
+
 // Processes returns the members' processes that are serving.
 func (c *Cluster) Processes() (all []*Process) {
 	for _, n := range c.Members() {
@@ -117,12 +139,14 @@ func (w *World) locked(f func()) {
 // newNode returns a replica with a new ID and an empty disk. It is not yet a member, and does not run.
 func (c *Cluster) newNode(slot int) *Node {
 	w := c.world
-	n := &Node{cluster: c, Slot: slot, disk: w.newDisk(), peerAddress: w.NewPeerAddress()}
-	w.locked(func() {
-		c.highest++
-		n.id = c.highest
-	})
-	return n
+	return &Node{cluster: c, id: c.newID(), Slot: slot, disk: w.newDisk(), peerAddress: w.NewPeerAddress()}
+}
+
+func (c *Cluster) newID() core.ReplicaID {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	c.highest++
+	return c.highest
 }
 
 // newMountPoint returns a path that no process has used.
@@ -217,7 +241,9 @@ func (w standalone) Found() bool {
 			n.founding = founders
 		}
 		n.Supervise()
-		Sleep(w.Context(), time.Duration(w.IntN(50))*time.Millisecond)
+		if w.Plan.Short == "" { // otherwise the supervisor delays the start
+			Sleep(w.Context(), time.Duration(w.IntN(50))*time.Millisecond)
+		}
 	}
-	return w.Await("founding the cluster", c.Converged)
+	return w.Plan.Has(plan.WipeFounder) || w.Await("founding the cluster", c.Converged)
 }

@@ -41,7 +41,13 @@ func (w standalone) Sets() []ReplicaSet {
 	return nil
 }
 
-func (w standalone) StartClients(ctx context.Context) { w.workload.Clients(ctx, w.current()) }
+func (w standalone) StartClients(ctx context.Context) {
+	if w.Plan.Has(plan.WipeFounder) {
+		w.current().probeInVolleys(ctx)
+		return
+	}
+	w.workload.Clients(ctx, w.current())
+}
 
 func (standalone) Action(plan.Kind) func(*Step) { return nil }
 

@@ -65,22 +65,3 @@ func (n *Node) awaitStillness() {
 		Sleep(w.Context(), time.Second)
 	}
 }
-
-// Rush returns a channel that is closed just before the next step begins. Clients then cut their pauses short. A request
-// is in flight for a small part of its client's time, so a fault would otherwise rarely meet one.
-func (w *World) Rush() (rush <-chan struct{}) {
-	w.locked(func() { rush = w.rush })
-	return rush
-}
-
-// rushClients makes clients send requests, and returns while those are at some point of their way.
-func (w *World) rushClients() {
-	w.locked(func() {
-		close(w.rush)
-		w.rush = make(chan struct{})
-	})
-	Sleep(w.Context(), time.Duration(w.IntN(int(w.CommitTime())+1)))
-}
-
-// CommitTime returns about how long a client waits for a write that a follower forwards.
-func (w *World) CommitTime() time.Duration { return 6*w.Plan.Latency + 2*w.Plan.SyncTime }

@@ -3,6 +3,7 @@ package serversim
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -78,25 +79,47 @@ func (n *Node) Running() *Process {
 	return nil
 }
 
-// RestartDelay is how long a supervisor waits before it starts a process again.
+// RestartDelay is how long a supervisor waits before it starts a process again, except in a short plan.
 const RestartDelay = 100 * time.Millisecond
 
 func (n *Node) Supervise() {
 	w := n.cluster.world
 	w.supervisors.Go(func() {
-		for retired := false; !retired && w.Context().Err() == nil; Sleep(w.Context(), RestartDelay) {
+		for first, retired := true, false; !retired && Sleep(w.Context(), w.startDelay(first)); first = false {
 			var p *Process
 			w.locked(func() {
-				if retired = n.retired; !retired && n.holds == 0 {
+				retired = n.retired || n.isRefusedForGood()
+				if !retired && n.holds == 0 {
 					p = n.boot()
 					n.process = p
 				}
 			})
-			if p != nil {
-				p.judgeExit(w.deployment.RunProcess(p))
+			if p == nil {
+				continue
 			}
+			if w.Plan.Short != "" { // it would otherwise wait for timeouts that outlast the steps
+				w.Network.ExpireHalfOpen()
+			}
+			p.judgeExit(w.deployment.RunProcess(p))
 		}
 	})
+}
+
+// startDelay draws the time before a supervisor's next attempt to start a process.
+func (w *World) startDelay(first bool) time.Duration {
+	switch {
+	case w.Plan.Short != "":
+		return time.Duration(1 + w.IntN(int(w.Plan.ElectionTimeout()/5)))
+	case first:
+		return 0
+	}
+	return RestartDelay
+}
+
+// isRefusedForGood reports whether the node is a wiped founder that its peers have refused. The caller holds the world's lock.
+func (n *Node) isRefusedForGood() bool {
+	p := n.process
+	return p != nil && p.disk == n.disk && errors.Is(p.refusal, server.ErrDirectory) && slices.Contains(n.cluster.world.wipes.nodes, n)
 }
 
 // hold keeps the node from starting until release is called, and returns its latest process, or nil.
@@ -162,11 +185,11 @@ type Process struct {
 	System           *hardware.Process
 	stateDir         string
 	releaseState     func()
-	abrupt           atomic.Bool // see interrupt
-	startedMarked    bool        // as diverged
-	resumed          bool        // its state machine had a state at the start
-	refusal          error       // see Node.refusal; the world's lock guards it
-	haltPermitted    bool        // at the moment of the halt; a fact may end before the process exits
+	haste            atomic.Pointer[haste] // how it shuts down, or nil
+	startedMarked    bool                  // as diverged
+	resumed          bool                  // its state machine had a state at the start
+	refusal          error                 // see Node.refusal; the world's lock guards it
+	haltPermitted    bool                  // at the moment of the halt; a fact may end before the process exits
 	launchErr        error
 	execution        execution
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
@@ -196,6 +219,9 @@ func (n *Node) boot() *Process {
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
 		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax,
 		Tick: w.Plan.Options.Tick, ElectionTicks: w.Plan.Options.ElectionTicks, HeartbeatTicks: w.Plan.Options.HeartbeatTicks}
+	if w.Plan.Short != "" { // its few entries would all fit, and no follower would need a snapshot
+		p.Config.Limits.TrailingBytes = 0
+	}
 	serverenv.EnvOf(&p.Config).DialClients = func(ctx context.Context, _, address string) (net.Conn, error) {
 		return p.dial(ctx, address)
 	}
@@ -300,7 +326,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	case <-p.Server.Done():
 		err = p.UnlessKilled(p.Server.Err())
 		p.haltPermitted = err != nil && p.Permits(CauseOf(err, true))
-		Sleep(p.Dead, time.Duration(w.IntN(30))*time.Millisecond) // requests still arrive until the process exits
+		Sleep(p.Dead, w.drawBetween(time.Millisecond, RestartDelay)) // requests still arrive until the process exits
 	case <-p.terminated.Done():
 		p.shutDown(stop)
 		return nil
@@ -351,16 +377,25 @@ func (p *Process) UnlessKilled(err error) error {
 // the replies that they have withheld. The replica's own second of grace begins only after that.
 const frontEndGrace = 100 * time.Millisecond
 
+// haste says how a process shuts down.
+type haste struct {
+	timeout time.Duration
+	// replicaFirst closes the replica while its clients are still being served, and gives that replicaTimeout.
+	replicaFirst   bool
+	replicaTimeout time.Duration
+}
+
 // shutDown stops the process as kvd does on SIGTERM, and checks that it releases everything.
 func (p *Process) shutDown(stop func(context.Context)) {
 	w := p.world
 	p.Reach(plan.Shutdown)
 	p.enterPhase()
 	p.closeDuringShortage()
-	ctx, cancel := context.WithTimeout(p.Dead, DrainTime)
+	how := cmp.Or(p.haste.Load(), &haste{timeout: DrainTime, replicaFirst: w.IntN(4) == 0})
+	ctx, cancel := context.WithTimeout(p.Dead, how.timeout)
 	defer cancel()
 	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
-	abrupt, limit := (p.abrupt.Load() || w.IntN(4) == 0) && Exact, DrainTime+frontEndGrace+1100*time.Millisecond
+	abrupt, limit := how.replicaFirst && Exact, how.timeout+frontEndGrace+1100*time.Millisecond
 	if abrupt { // each call of Shutdown has its own grace period
 		limit += time.Second
 	}
@@ -371,7 +406,9 @@ func (p *Process) shutDown(stop func(context.Context)) {
 		p.Kill(false)
 	})
 	if abrupt {
-		_ = p.Server.Shutdown(p.terminated)
+		first, cancel := context.WithTimeout(ctx, how.replicaTimeout)
+		_ = p.Server.Shutdown(first)
+		cancel()
 	}
 	_ = p.Server.Resign(ctx) // Shutdown repeats it
 	stop(ctx)
@@ -390,7 +427,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 
 // interrupt ends the process gracefully, but closes its replica first: without resigning, and with requests in flight.
 func (p *Process) interrupt() {
-	p.abrupt.Store(true)
+	p.haste.Store(&haste{timeout: DrainTime, replicaFirst: true})
 	p.terminate()
 }
 

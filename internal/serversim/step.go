@@ -39,9 +39,14 @@ func (s *Step) Run() {
 	name := plan.Name(s.Step)
 	if row.Target == plan.Machine || row.Target == plan.Replica {
 		name += fmt.Sprint(" at ", s.Node)
+		s.Node.noteStruck()
 	}
 	w.Logf("%s for %v", name, s.For)
 	defer w.Logf("%s ends", name)
+
+	if w.Plan.Dense {
+		time.AfterFunc(s.For-w.drawLead(), w.volley)
+	}
 
 	switch row.Impairs {
 	case plan.ItsMachine:

@@ -15,7 +15,7 @@ const aimTime = 2 * time.Second
 
 // strike injects a fault: at once, or at its moment if that comes in time.
 func (w *World) strike(planned plan.Step) {
-	if !plan.Frequent(planned.On) {
+	if !plan.Frequent(planned.On) && planned.At > 0 {
 		w.rushClients()
 	}
 	s := w.NewStep(planned)
@@ -53,14 +53,14 @@ func (p *Process) Reach(m plan.Moment) {
 // tap announces the moments of the network. It is a streams.Tap.
 func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
 	from, to := c.Sites()
-	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
+	if len(b) == helloBytes && from < Slots && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
 		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
 		w.checkCaller(int(from), b)
 	}
-	if c.Writes() < 3 && from != clientSite && to != clientSite {
+	if c.Writes() < 3 && from < Slots && to < Slots {
 		w.checkIntroduction(c, b)
 	}
-	if w.tearing.Load() > 0 && to == clientSite && len(b) > 0 && w.IntN(2) == 0 {
+	if odds := w.tearOdds(from, to); odds > 0 && len(b) > 0 && w.IntN(odds) == 0 {
 		return len(b) - 1 - w.IntN(2)*w.IntN(len(b)), c.Break // often at the end, after any header
 	}
 	if !w.Aiming() || len(b) == 0 {
@@ -84,4 +84,19 @@ func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
 		}
 	}
 	return n, then
+}
+
+// tearOdds returns n if one in n writes from one site to another breaks off, or zero if none does.
+func (w *World) tearOdds(from, to streams.Site) int {
+	switch {
+	case to == frailSite && !w.Ending():
+		return 5
+	case w.tearing.Load() == 0 || from >= Slots:
+		return 0
+	case to == clientSite:
+		return 2 + w.IntN(2)
+	case to < Slots:
+		return 200
+	}
+	return 0
 }

@@ -29,20 +29,36 @@ func (s *Step) elections() {
 		case s.Is("back-and-forth"):
 			s.requestTransfer(first, other)
 			s.requestTransfer(other, first)
-		case s.Is("late-messages"): // what a third member sends to the leader arrives two terms late
-			late := streams.Site(AnyOf(w, s.set.Members()).Slot)
-			release := w.Network.Hold(func(conn *streams.Conn) bool {
-				from, to := conn.Sites()
-				return from == late && from != streams.Site(other.Slot) && to == streams.Site(first.Slot) && conn.OnPort(peerPort)
-			})
-			Sleep(ctx, time.Duration(w.IntN(100))*time.Millisecond)
-			s.requestTransfer(first, other)
-			s.requestTransfer(other, first)
-			Sleep(ctx, time.Duration(w.IntN(30))*time.Millisecond)
-			release()
+		case s.Is("late-messages"):
+			s.reelectUnheard(first)
+		}
+		if w.Plan.Short != "" && w.IntN(2) == 0 { // each election costs a volley
+			return
 		}
 		Sleep(ctx, time.Duration(1+w.IntN(80))*time.Millisecond)
 	}
+}
+
+// reelectUnheard moves leadership away and back. What a third member and the leader tell each other arrives two terms late.
+func (s *Step) reelectUnheard(leader *Node) {
+	w, others := s.world, Without(s.set.Members(), leader)
+	if len(others) < 2 {
+		return
+	}
+	late := AnyOf(w, others)
+	other := AnyOf(w, Without(others, late))
+	late.noteStruck()
+
+	defer w.Network.Cut(streams.Site(late.Slot), streams.Site(leader.Slot))()
+	if w.IntN(2) == 0 {
+		defer w.Network.Cut(streams.Site(leader.Slot), streams.Site(late.Slot))()
+	}
+	w.volley()
+	Sleep(w.Context(), 2*w.CommitTime())
+	s.requestTransfer(leader, other)
+	Sleep(w.Context(), time.Duration(w.IntN(int(3*(w.CommitTime()+DefaultTick)))))
+	s.requestTransfer(other, leader)
+	Sleep(w.Context(), time.Duration(w.IntN(int(3*w.CommitTime())+1)))
 }
 
 // requestTransfer asks a member, which need not lead, to have leadership transferred.

@@ -1,10 +1,12 @@
 package serversim
 
 import (
+	"context"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // The faults of processes, machines and clients.
@@ -34,7 +36,12 @@ func (n *Node) losePowerSoon() (cancel func()) {
 func (s *Step) blackout() {
 	var starts engine.Undo
 	for _, n := range s.cluster.Members() {
-		starts.Add(n.Down(PowerOff))
+		release := n.Down(PowerOff)
+		if s.Is("staggered") { // any majority may be the first to return
+			time.AfterFunc(time.Duration(s.world.IntN(int(s.For)+1)), release)
+		} else {
+			starts.Add(release)
+		}
 	}
 	s.last(starts...)
 }
@@ -49,7 +56,7 @@ func (s *Step) freeze() {
 
 	// If only the process stops, its kernel still answers.
 	if s.Is("machine") || !stopped {
-		for peer := range clientSite + 2 {
+		for peer := range frailSite + 1 {
 			ends.Add(s.world.Network.Cut(s.site(), peer))
 			ends.Add(s.world.Network.Cut(peer, s.site()))
 		}
@@ -73,6 +80,13 @@ func (s *Step) clockJump() {
 
 func (s *Step) slowApply() {
 	s.world.locked(func() { s.Node.stuck++ })
+	if r := s.replica(); r != nil && s.Is("in-state") {
+		s.world.Go(func() {
+			ctx, cancel := context.WithTimeout(r.open, s.For)
+			defer cancel()
+			_ = r.Server.State(ctx, func(replica.StateMachine) { <-ctx.Done() }) // the replica may be closing
+		})
+	}
 	s.last()
 	s.world.locked(func() { s.Node.stuck-- })
 }

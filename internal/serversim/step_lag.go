@@ -21,20 +21,22 @@ const (
 	// scatteredOdds makes the nth such passage of a place pause with a probability of 1/(scatteredOdds·n), so that rare places
 	// get as many pauses as busy ones.
 	scatteredOdds = 2
-	// scatteredPauseMax is a third of an election timeout. Each halving of it is equally likely, pauseHalvings times.
-	scatteredPauseMax = 100 * time.Millisecond
-	pauseHalvings     = 8
+	// Each halving of the longest such pause is equally likely, pauseHalvings times.
+	pauseHalvings = 8
 	// One place in bottleneckOdds is a bottleneck, at which each of them takes up to bottleneckPauseMax.
 	bottleneckOdds     = 12
 	bottleneckPauseMax = 20 * time.Millisecond
+	// In the form uniform, one in uniformOdds of them pauses, wherever it is.
+	uniformOdds = 12
 )
 
 // A lag is one step in progress. The lock of lags guards its map and its generator.
 type lag struct {
-	node        *Node // or nil for all
-	bottlenecks bool
-	random      *rand.Rand
-	places      map[place]*passages
+	node                 *Node // or nil for all
+	bottlenecks, uniform bool
+	pauseMax             time.Duration // except at a bottleneck
+	random               *rand.Rand
+	places               map[place]*passages
 }
 
 // A place holds enough return addresses to reach beyond a mutex or a queue, into the code that uses it.
@@ -57,7 +59,8 @@ type lags struct {
 
 func (s *Step) lag() {
 	all := &s.world.lags
-	l := &lag{bottlenecks: s.Is("bottlenecks"), random: s.world.NewRandom(), places: map[place]*passages{}}
+	l := &lag{bottlenecks: s.Is("bottlenecks"), uniform: s.Is("uniform"), random: s.world.NewRandom(), places: map[place]*passages{}}
+	l.pauseMax = s.world.Plan.ElectionTimeout() / 3
 	if s.Is("one-machine") {
 		l.node = s.Node
 	}
@@ -65,7 +68,7 @@ func (s *Step) lag() {
 	all.update(func() { all.active = append(all.active, l) })
 	s.last()
 	all.update(func() { all.active = slices.DeleteFunc(all.active, func(other *lag) bool { return other == l }) })
-	Sleep(s.world.Context(), scatteredPauseMax) // the last pauses end
+	Sleep(s.world.Context(), l.pauseMax) // the last pauses end
 	s.world.Logf("goroutines have paused %d times so far", all.pauses.Load())
 }
 
@@ -88,7 +91,7 @@ func (all *lags) pause(goroutines *kernel.Process) time.Duration {
 
 	p := found.(*Process)
 	d := all.draw(p.Node)
-	if d == 0 || !InProduct() || !p.Alive() {
+	if d == 0 || !inProduct() || !p.Alive() {
 		return 0
 	}
 	all.pauses.Add(1)
@@ -109,6 +112,10 @@ func (all *lags) draw(n *Node) time.Duration {
 	}
 
 	l := all.active[i]
+	if l.uniform {
+		return l.drawPause(uniformOdds)
+	}
+
 	var here place
 	runtime.Callers(kernelFrames, here[:])
 	passed := l.places[here]
@@ -121,18 +128,26 @@ func (all *lags) draw(n *Node) time.Duration {
 	switch {
 	case l.bottlenecks && passed.bottleneck:
 		return time.Duration(l.random.Int64N(int64(bottleneckPauseMax)))
-	case !l.bottlenecks && l.random.IntN(scatteredOdds*passed.count) == 0:
-		return time.Duration(l.random.Int64N(int64(scatteredPauseMax >> l.random.IntN(pauseHalvings))))
+	case !l.bottlenecks:
+		return l.drawPause(scatteredOdds * passed.count)
 	}
 	return 0
+}
+
+// drawPause returns a pause with a probability of 1/odds, and otherwise zero.
+func (l *lag) drawPause(odds int) time.Duration {
+	if l.random.IntN(odds) > 0 {
+		return 0
+	}
+	return time.Duration(l.random.Int64N(int64(l.pauseMax >> l.random.IntN(pauseHalvings))))
 }
 
 // modulePrefix begins the import paths of this module's packages.
 const modulePrefix = "github.com/seaworthy-raft/seaworthy/"
 
-// InProduct reports whether the mutex or channel that the calling goroutine is about to use belongs to the product, and
+// inProduct reports whether the mutex or channel that the calling goroutine is about to use belongs to the product, and
 // no simulated disk or network waits for the goroutine. Otherwise a pause could stop the simulation itself.
-func InProduct() bool {
+func inProduct() bool {
 	var stack [64]uintptr
 	frames := runtime.CallersFrames(stack[:runtime.Callers(kernelFrames, stack[:])])
 	product := false

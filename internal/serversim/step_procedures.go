@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -19,6 +20,10 @@ func (s *Step) restart() {
 	defer s.world.disturb(s.Node.Slot)()
 	if r := s.replica(); r != nil && s.Is("resign-first") {
 		r.resign(s.For / 4)
+	}
+	if p := s.Node.latest(); p != nil && !s.Is("patient") {
+		timeout := AnyOf(s.world, []time.Duration{0, s.world.drawBetween(time.Millisecond, DrainTime)})
+		p.haste.Store(&haste{timeout: timeout, replicaFirst: s.Is("replica-first"), replicaTimeout: timeout})
 	}
 	defer s.Node.Down(ShutDown)()
 	Sleep(s.world.Context(), s.For/4)
@@ -76,7 +81,8 @@ func (s *Step) transfer() {
 		id = r.Config.ID
 	}
 	s.replica().Attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, id) })
-	if w.Plan.Groups > 0 || w.IntN(2) == 0 { // a host may move the leader back at once
+	// A host may move the leader back at once. In a short plan, another procedure may take the target's vote.
+	if w.Plan.Groups > 0 || w.Plan.Short != "" || w.IntN(2) == 0 {
 		return
 	}
 
@@ -233,6 +239,45 @@ func (s *Step) idleLearner() {
 	}
 	if s.Is("then-join") {
 		c.join(1, true)
+	}
+}
+
+// addLearners makes membership changes that overlap with each other, and with all steps. None is repeated. Like a unique
+// value, a learner shows in the end whether its request has taken effect.
+func (s *Step) addLearners() {
+	w, c := s.world, s.cluster
+	ctx, cancel := context.WithTimeout(w.serving, s.For)
+	defer cancel()
+	w.Volleys(ctx, func(r *rand.Rand) {
+		const odds = 5 // about one learner in two volleys
+		if at := c.ReplicaAt(AnyOf(w, c.Members())); at != nil && r.IntN(odds) == 0 {
+			c.addLearner(at)
+		}
+	})
+	<-ctx.Done()
+}
+
+func (c *Cluster) addLearner(at *Replica) {
+	w := c.world
+	op := core.Operation{Kind: confchange.AddLearner, ID: c.newID(), Address: w.NewPeerAddress()}
+	w.locked(func() { c.doubtful = append(c.doubtful, op.ID) })
+
+	ctx, cancel := context.WithTimeout(w.Context(), AnyOf(w, []time.Duration{w.drawMoment(), AttemptTimeout}))
+	defer cancel()
+	err := direct{}.Change(ctx, at.Process, op)
+	w.Logf("operator: %v answers the addition of learner %d with %v", at, op.ID, err)
+	if errors.Is(err, server.ErrUnknown) || !at.Alive() {
+		return
+	}
+
+	w.locked(func() {
+		c.doubtful = slices.DeleteFunc(c.doubtful, func(id core.ReplicaID) bool { return id == op.ID })
+		if err == nil {
+			c.idle = append(c.idle, op.ID)
+		}
+	})
+	if err != nil { // if it takes effect later, the cluster does not converge
+		c.checkNoEffect(op, fmt.Sprintf("%v has refused to add learner %d (%v)", at, op.ID, err))
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *Step) demote() {
 	if !conditional {
 		w.awaitLastFault()
 	}
-	if len(c.Members()) < 2 || !w.Await("convergence before a demotion", c.Converged) {
+	if len(c.Members()) < 2 || (!conditional && !w.Await("convergence before a demotion", c.Converged)) {
 		return
 	}
 	defer w.DisturbAll()()

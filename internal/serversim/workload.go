@@ -17,7 +17,8 @@ type Workload interface {
 	// service's own listeners. stop must close them; it may drain requests until ctx is done.
 	Launch(p *Process) (m replica.StateMachine, serve func() (stop func(ctx context.Context)))
 	// Clients starts the clients of a cluster, with [World.Go], until ctx is done. When it returns, they must have
-	// identified their cluster: a second one may appear at its addresses afterwards.
+	// identified their cluster: a second one may appear at its addresses afterwards. In a short plan, clients should send
+	// requests only in [World.Volleys]. A plan with plan.WipeFounder has no clients, but only probes.
 	Clients(ctx context.Context, c *Cluster)
 	// Probe returns nil once it has written and read through a process.
 	Probe(ctx context.Context, p *Process) error

@@ -26,6 +26,8 @@ type World struct {
 	Plan *plan.Plan
 	// Host is the clients' access to the network.
 	Host *streams.Host
+	// FrailHost is like Host, but its connections keep breaking until the steps have ended. It is for watches.
+	FrailHost *streams.Host
 	// EndlessTimers says that the state machine may have a periodic timer, which is then paused for the checks of recovery.
 	// The constructor of a workload sets it.
 	EndlessTimers bool
@@ -42,6 +44,7 @@ type World struct {
 	serving      context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
+	volleyCalls         *calls // see Volleys
 	ending              atomic.Bool
 	calmNeeded          atomic.Int32 // by this many steps
 	quiet               atomic.Bool  // see keepQuiet
@@ -70,15 +73,21 @@ type World struct {
 	processes    []*Process // all that have been booted
 	audited      []*Replica // every start of a replica
 	idle         idleness
-	rush         chan struct{} // see Rush
-	upgraded     [Slots]bool   // see Process.OldVersion
+	rush         chan struct{}   // see Rush
+	volleys      []chan struct{} // one for each call of Volleys
+	wipes        wipes
+	upgraded     [Slots]bool // see Process.OldVersion
 }
 
 // Slots is the number of machines for replicas. A slot keeps its client address, whichever replica runs there.
 const Slots = 6
 
-// clientSite is the machine of the clients and the operator.
-const clientSite streams.Site = Slots
+const (
+	// clientSite is the machine of the clients and the operator.
+	clientSite streams.Site = Slots
+	// frailSite is the machine of World.FrailHost.
+	frailSite = clientSite + 1
+)
 
 var runs atomic.Uint64
 
@@ -108,6 +117,8 @@ func RunDeployment(t *testing.T, p *plan.Plan, deploy func(*World) Deployment, t
 		w.rush = make(chan struct{})
 		w.leaders = map[leadership]core.ReplicaID{}
 		w.Host = w.Network.NewHost(clientSite, "client")
+		w.FrailHost = w.Network.NewHost(frailSite, "client")
+		w.volleyCalls = w.newCalls()
 		w.deployment = deploy(w)
 		if w.hasUserWorkload() {
 			w.damage.Network().Begin(damage.UserMachine)
@@ -169,10 +180,10 @@ func (w *World) execute() {
 	var faults sync.WaitGroup
 	var procedures, alone []plan.Step
 	for _, s := range w.Plan.Steps {
-		switch row := plan.RowOf(s.Kind); {
-		case row.Alone:
+		switch {
+		case plan.RowOf(s.Kind).Alone:
 			alone = append(alone, s)
-		case row.Class == plan.Fault:
+		case w.Plan.BeginsOnTime(s):
 			w.Schedule(&faults, s, w.strike)
 		default:
 			procedures = append(procedures, s)
@@ -190,10 +201,17 @@ func (w *World) execute() {
 	case <-operator: // each of its waits is bounded
 	case <-w.Context().Done():
 	}
+	if w.Plan.Short != "" { // the election that ends the last fault gets its volley too
+		Sleep(w.Context(), w.drawBetween(w.Plan.Pause, 2*w.Plan.ElectionTimeout()))
+	}
 	w.ending.Store(true)
 	stopClients()
 	monitors.Wait()
+	w.volleyCalls.await("the last requests of the volleys")
 
+	if w.Plan.Has(plan.WipeFounder) && !w.current().outlastWipes() {
+		return
+	}
 	if w.Context().Err() == nil {
 		w.Logf("all steps have ended")
 		w.deployment.AwaitRecovery()
@@ -203,7 +221,8 @@ func (w *World) execute() {
 			w.NewStep(s).Run()
 		}
 	}
-	if w.Context().Err() == nil {
+	w.checkLoaded()
+	if w.Context().Err() == nil && w.Plan.EndsInCalm() {
 		w.endInCalm()
 	}
 	if w.Context().Err() == nil {

@@ -75,6 +75,9 @@ var unnamedLimits = []string{"server.inboxBytes", "server.queueBytes", "server.q
 
 // Migrate converts a valid plan to the current format.
 func (p *Plan) Migrate() {
+	if p.Short != "" && p.Options.ElectionTicks == 0 {
+		p.migrateShort()
+	}
 	if p.Format >= namedFormat {
 		return
 	}
@@ -95,6 +98,16 @@ func (p *Plan) Migrate() {
 		}
 		p.Steps[i].Form = strings.Join(forms, " ")
 		p.Steps[i].Variant = 0
+	}
+}
+
+// migrateShort spells out what the short plans of earlier builds implied. Those have no options.
+func (p *Plan) migrateShort() {
+	p.setShort(p.Short)
+	for i, s := range p.Steps {
+		if s.Kind == Wipe {
+			p.Steps[i].Kind = WipeFounder
+		}
 	}
 }
 

@@ -51,8 +51,8 @@ type Plan struct {
 	NoSockets bool `json:"no_sockets,omitempty"`
 	// DropsErrors makes the state machines ignore the errors of the streams through which they write and read snapshots.
 	DropsErrors bool `json:"drops_errors,omitempty"`
-	// Short, if not empty, makes this a run of package short. Its calls begin within about Pause of each step, and it ends
-	// after the last step, whatever Duration is.
+	// Short, if not empty, makes this a short run, and names the protocol of its clients. Those send requests only in volleys
+	// around the steps. Processes restart at once, and the run does not end in calm.
 	Short Protocol `json:"short,omitempty"`
 	// Dense gives the run many requests in flight, and faults in quick succession.
 	Dense bool `json:"dense,omitempty"`
@@ -108,6 +108,18 @@ type Kind = engine.Kind
 // Has reports whether the plan has a step of a kind.
 func (p *Plan) Has(k Kind) bool {
 	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Kind == k })
+}
+
+// ElectionTimeout returns the least election timeout of the replicas.
+func (p *Plan) ElectionTimeout() time.Duration {
+	const defaultTick, defaultTicks = 10 * ms, 30
+	return cmp.Or(p.Options.Tick, defaultTick) * time.Duration(cmp.Or(p.Options.ElectionTicks, defaultTicks))
+}
+
+// BeginsOnTime reports whether a step begins at its time. Otherwise it waits for the operator's earlier procedures.
+func (p *Plan) BeginsOnTime(s Step) bool {
+	row := RowOf(s.Kind)
+	return row.Class == Fault || (row.Prompt && p.Short != "")
 }
 
 // Describe implements engine.Plan.
@@ -182,7 +194,7 @@ func (p *Plan) Simpler() (plans []engine.Plan) {
 	}
 	add(p.Options.Volume != "", func(q *Plan) { q.Options.Volume = "" })
 	add(p.Options.OwnStorage, func(q *Plan) { q.Options.OwnStorage = false })
-	add(p.Options.ElectionTicks != 0, func(q *Plan) { q.Options.setTiming(0, 0, 0) })
+	add(p.Options.ElectionTicks != 0 && p.Short == "", func(q *Plan) { q.Options.setTiming(0, 0, 0) })
 	add(p.DropsErrors, func(q *Plan) { q.DropsErrors = false })
 	add(p.Large, func(q *Plan) { q.Large = false })
 	add(p.Tight, func(q *Plan) { q.Tight = false })
@@ -233,7 +245,9 @@ func (p *Plan) checkStep(s Step) error {
 		return fmt.Errorf("the kind %q is unknown; the kinds are %v", s.Kind, kinds(func(*Row) bool { return true }))
 	case p.Groups > 0 && row.GroupWeight == 0:
 		return fmt.Errorf("%s does not work with groups, because %s", s.Kind, row.NoGroups)
-	case p.Groups == 0 && row.Weight == 0:
+	case p.Short == "" && row.ShortOnly:
+		return fmt.Errorf("%s works only in a short plan", s.Kind)
+	case p.Groups == 0 && row.Weight == 0 && !row.ShortOnly:
 		return fmt.Errorf("%s works only with groups", s.Kind)
 	case p.Options.OwnStorage && needsBuiltInLog(s):
 		return fmt.Errorf("%s does not work with own_storage", s.Kind)

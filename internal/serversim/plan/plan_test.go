@@ -9,7 +9,7 @@ import (
 )
 
 func TestSeedsDrawValidPlansOfEveryKind(t *testing.T) {
-	missing := kinds(func(*Row) bool { return true })
+	missing := kinds(func(row *Row) bool { return !row.ShortOnly })
 	for seed := range uint64(1000) {
 		if testsize.Quick() && seed >= 100 && len(missing) == 0 {
 			break
@@ -40,6 +40,9 @@ func TestEditedPlansAreChecked(t *testing.T) {
 		func(p *Plan) { p.Steps[0] = Step{Kind: Isolate, Form: "inbound outbound"} },
 		func(p *Plan) { p.Steps[0].Target = -2 },
 		func(p *Plan) { *p = *NewShort(1); p.Short = "smtp" },
+		func(p *Plan) { p.Steps[0] = Step{Kind: WipeFounder} },
+		func(p *Plan) { *p = *NewWipes(1); p.Steps = append(p.Steps, Step{Kind: Join}) },
+		func(p *Plan) { *p = *NewShort(1); p.Service = !p.Service },
 		func(p *Plan) { *p = *NewShort(1); p.Secure = true },
 		func(p *Plan) { *p = *NewShort(1); p.Steps[0] = Step{Kind: Restore} },
 	} {

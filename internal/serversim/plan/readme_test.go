@@ -17,7 +17,8 @@ func TestReadmeListsTheSteps(t *testing.T) {
 	const first = "## Faults\n"
 	want := first + stepTable(func(r *Row) bool { return r.Weight > 0 && r.Class == Fault }) +
 		"\n## Procedures\n" + stepTable(func(r *Row) bool { return r.Weight > 0 && r.Class != Fault }) +
-		"\n## Steps that need groups\n" + stepTable(func(r *Row) bool { return r.Weight == 0 }) +
+		"\n## Steps that need a short plan\n" + stepTable(func(r *Row) bool { return r.ShortOnly }) +
+		"\n## Steps that need groups\n" + stepTable(func(r *Row) bool { return r.Weight == 0 && !r.ShortOnly }) +
 		"\n## Steps that do not run with groups\n" + noGroupsTable()
 
 	text, err := os.ReadFile(page)

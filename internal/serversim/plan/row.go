@@ -16,7 +16,7 @@ type Row struct {
 	Class Class
 	// Weight is how often the kind is drawn, relative to the others of its class. DenseWeight replaces it in a dense plan,
 	// where all classes compete, and GroupWeight in a plan with Groups. A plan without Groups cannot have a kind whose
-	// Weight is zero, nor a plan with Groups one whose GroupWeight is zero.
+	// Weight is zero, unless that is ShortOnly, nor a plan with Groups one whose GroupWeight is zero.
 	Weight, DenseWeight, GroupWeight int
 	// NoGroups is the reason why GroupWeight is zero.
 	NoGroups string
@@ -35,6 +35,10 @@ type Row struct {
 	Late bool
 	// Alone is set if the procedure runs after the clients and all other steps have ended, whatever its time is.
 	Alone bool
+	// Prompt is set if the procedure does not wait for others in a short plan, but begins on time like a fault.
+	Prompt bool
+	// ShortOnly is set if only a short plan can have the step, whose weights are then zero.
+	ShortOnly bool
 	// Throughout is set if the step is drawn to last as long as the clients run.
 	Throughout bool
 	// StoreOnly is set if a program of package service cannot carry the step out.

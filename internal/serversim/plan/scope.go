@@ -21,13 +21,18 @@ func (p *Plan) Pauses() bool {
 const briefFaultMax = 4 * time.Second
 
 // BoundsAvailability reports whether a healthy majority must serve within a fixed time. With tight limits, a member applies
-// its backlog hardly faster than clients write. After disk errors, it backs off for as long as those have lasted.
+// its backlog hardly faster than clients write. After disk errors, it backs off for as long as those have lasted. A cluster
+// whose founders are wiped may never serve.
 func (p *Plan) BoundsAvailability() bool {
 	failsForLong := func(s Step) bool {
 		return s.For > briefFaultMax && slices.Contains([]Kind{DiskFull, DiskError, FlakyDisks, FlakyStart, Descriptors}, s.Kind)
 	}
-	return !p.Tight && !slices.ContainsFunc(p.Steps, failsForLong)
+	return !p.Tight && !p.Has(WipeFounder) && !slices.ContainsFunc(p.Steps, failsForLong)
 }
+
+// EndsInCalm reports whether a run waits until no replica shows the effects of a fault. That takes many election timeouts,
+// and would cost a short run more than all its steps.
+func (p *Plan) EndsInCalm() bool { return p.Short == "" }
 
 // quietSyncMax is the slowest sync with which the clients cannot saturate a disk.
 const quietSyncMax = 2 * ms
@@ -36,7 +41,7 @@ const quietSyncMax = 2 * ms
 // leaders by themselves, and the service makes some of its snapshots fail.
 func (p *Plan) Quiet() bool {
 	o := &p.Options
-	strained := p.Tight || p.Large || p.SyncTime > quietSyncMax || o.Volume != "" || o.OwnStorage || o.ExcessDrift
+	strained := p.Tight || p.Large || p.SyncTime > quietSyncMax || o.Volume != "" || o.OwnStorage || o.ExcessDrift || p.Short != ""
 	return p.Groups == 0 && !p.Service && !strained && !slices.ContainsFunc(p.Steps, disturbs)
 }
 

@@ -31,16 +31,16 @@ type shortStep struct {
 	weight int
 }
 
-// shortSteps has the steps that a short run can carry out.
+// shortSteps is the distribution of the steps of short plans. It leaves out the kinds and forms that take long or cost much.
 var shortSteps = []shortStep{
 	{Crash, "", 4},
 	{PowerLoss, "at-once", 3},
-	{Blackout, "", 3},
-	{Restart, "shutdown", 3},
-	{Restart, "resign-first", 2},
+	{Blackout, "staggered", 3},
+	{Restart, "shutdown replica-first", 3},
+	{Restart, "shutdown hurried", 2},
 	{Freeze, "process", 4},
-	{Lag, "scattered all-machines", 3},
-	{SlowApply, "", 4},
+	{Lag, "uniform all-machines", 3},
+	{SlowApply, "in-state", 4},
 	{Isolate, "both-ways", 5},
 	{Isolate, "inbound", 3},
 	{Isolate, "outbound", 3},
@@ -57,28 +57,18 @@ var shortSteps = []shortStep{
 	{Snapshot, "alone", 2},
 	{Join, "one started-first", 2},
 	{Remove, "running", 2},
-	{Demote, "unconditional", 1},
+	{Demote, "conditional", 1},
 }
 
 // NewShort returns the plan of a short run.
 func NewShort(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 5))
 	protocol, _ := deal("protocols", seed, protocolWeights, func(f Form) int { return f.Weight })
-	p := &Plan{
-		Format:        Format,
-		Family:        "short",
-		Seed:          seed,
-		Short:         Protocol(protocol.Name),
-		Replicas:      3,
-		Latency:       LogScale(r.Float64(), ms/5, 4*ms),
-		SyncTime:      LogScale(r.Float64(), ms/5, 4*ms),
-		SnapshotBytes: pick[uint64](r, 256, 4<<10, 16<<10, 4<<20),
-		Dense:         true,
-		Tight:         r.IntN(3) == 0,
-		Large:         r.IntN(4) == 0,
-		NoSockets:     r.IntN(4) == 0,
-	}
-	p.Pause = 6*p.Latency + 2*p.SyncTime // about the time of a forwarded write
+	p := drawShortSettings(r, seed, Protocol(protocol.Name))
+	p.SnapshotBytes = pick[uint64](r, 256, 4<<10, 16<<10, 4<<20)
+	p.Tight = r.IntN(3) == 0
+	p.Large = r.IntN(4) == 0
+	p.NoSockets = r.IntN(4) == 0
 
 	// A plan has only a few kinds of step, so that each combination of them meets often.
 	var kinds []shortStep
@@ -91,9 +81,35 @@ func NewShort(seed uint64) *Plan {
 	if r.IntN(2) == 0 && (p.Short == HTTPProtocol || p.Short == ServiceProtocol) { // the retries of the Go clients meet all steps
 		p.Steps = append(p.Steps, Step{Kind: LoseAnswers, Form: "torn", For: p.Duration})
 	}
+	if r.IntN(4) == 0 {
+		p.Steps = append(p.Steps, Step{Kind: AddLearners, For: p.Duration})
+	}
 	p.sortSteps()
 	p.drawLimits(r)
 	return p
+}
+
+// drawShortSettings draws the settings that all short plans have.
+func drawShortSettings(r *rand.Rand, seed uint64, protocol Protocol) *Plan {
+	p := &Plan{
+		Format:   Format,
+		Family:   "short",
+		Seed:     seed,
+		Replicas: 3,
+		Latency:  LogScale(r.Float64(), ms/5, 4*ms),
+		SyncTime: LogScale(r.Float64(), ms/5, 4*ms),
+		Dense:    true,
+	}
+	p.Pause = 6*p.Latency + 2*p.SyncTime // about the time of a forwarded write
+	p.setShort(protocol)
+	return p
+}
+
+func (p *Plan) setShort(protocol Protocol) {
+	const tick = 10 * ms
+	p.Short = protocol
+	p.Service = protocol == ServiceProtocol
+	p.Options.setTiming(tick, uint32(ShortElection/tick), 3)
 }
 
 // addEpisode extends a short plan by up to three steps that overlap.
@@ -132,21 +148,18 @@ func (p *Plan) checkShort() error {
 		return nil
 	case !slices.Contains(protocolWeights.Names(), string(p.Short)):
 		return fmt.Errorf("short must be one of %v", protocolWeights.Names())
-	case p.Service, p.Groups > 0, p.Durable, p.Secure, p.DropsErrors, p.QuotaBytes != 0, p.OldVersion != 0, p.Options != Options{}:
-		return errors.New("short excludes service, groups, durable, secure, drops_errors, quota_bytes, old_version and options")
+	case p.Groups > 0, p.Durable, p.Secure, p.QuotaBytes != 0, p.OldVersion != 0:
+		return errors.New("short excludes groups, durable, secure, quota_bytes and old_version")
+	case p.Options.ElectionTicks != 0 && p.Service != (p.Short == ServiceProtocol): // see migrateShort
+		return errors.New(`in a short plan, service must be true if and only if short is "service"`)
 	}
 
-	var names []string
-	possible := shortSteps
-	if p.Has(Wipe) {
-		possible = wipeSteps
-	}
-	for _, s := range possible {
-		names = append(names, Name(Step{Kind: s.kind, Form: s.form}))
-	}
 	for i, s := range p.Steps {
-		if s.On != "" || !slices.Contains(names, Name(s)) {
-			return fmt.Errorf("step %d: a short run cannot wait for a moment, and has only the steps %q", i+1, names)
+		switch class := RowOf(s.Kind).Class; {
+		case class == LongProcedure:
+			return fmt.Errorf("step %d: %s works only in a long plan", i+1, s.Kind)
+		case class == Procedure && p.Has(WipeFounder):
+			return fmt.Errorf("step %d: %s needs a cluster that serves, so it excludes %s", i+1, s.Kind, WipeFounder)
 		}
 	}
 	return nil

@@ -15,7 +15,8 @@ var (
 	})
 	Blackout = add(Row{
 		Kind: "blackout", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 4,
-		About:  "All machines lose power.",
+		About:  "All machines lose power. They return together, or one by one.",
+		Forms:  []Choice{oneOf("together", "staggered")},
 		Target: Everything, Impairs: AllMachines, Aimable: true, Causes: afterFailure,
 	})
 	Freeze = add(Row{
@@ -26,8 +27,8 @@ var (
 	})
 	Lag = add(Row{
 		Kind: "lag", Class: Fault, Weight: 9, DenseWeight: 10, GroupWeight: 6,
-		About:   "Single goroutines pause at locks and channels: now and then at any of them, or often at a few.",
-		Forms:   []Choice{oneOf("scattered", "bottlenecks"), oneOf("one-machine", "all-machines")},
+		About:   "Single goroutines pause at locks and channels: equally often at each place in the code, often at a few, or at random.",
+		Forms:   []Choice{{{"scattered", 2}, {"bottlenecks", 2}, {"uniform", 1}}, oneOf("one-machine", "all-machines")},
 		Impairs: AllMachines, Aimable: true,
 	})
 	ClockJump = add(Row{
@@ -38,7 +39,8 @@ var (
 	})
 	SlowApply = add(Row{
 		Kind: "slow-apply", Class: Fault, Weight: 2, DenseWeight: 6, GroupWeight: 2,
-		About:   "The state machine blocks.",
+		About:   "The state machine blocks, in a command or in a call of `State`.",
+		Forms:   []Choice{{{"in-command", 3}, {"in-state", 1}}},
 		Impairs: ItsMachine, Aimable: true,
 	})
 	Elections = add(Row{
@@ -69,7 +71,7 @@ var (
 	})
 	LoseAnswers = add(Row{
 		Kind: "lose-answers", Class: Fault, Weight: 5, DenseWeight: 3, GroupWeight: 1,
-		About:   "Answers to clients break off. A muted machine also loses everything else that it sends.",
+		About:   "Answers to clients break off, and a few messages of peers. A muted machine also loses everything else that it sends.",
 		Forms:   []Choice{{{"torn", 3}, {"muted", 1}}},
 		Impairs: AllMachines, Aimable: true,
 	})
@@ -211,21 +213,21 @@ var (
 var (
 	Restart = add(Row{
 		Kind: "restart", Class: Procedure, Weight: 2, DenseWeight: 9, GroupWeight: 3,
-		About:  "The process shuts down gracefully.",
-		Forms:  []Choice{{{"shutdown", 3}, {"resign-first", 1}}},
-		Causes: []Moment{Shutdown, Handshake},
+		About:  "The process shuts down gracefully. It may have little time, or close its replica while clients are still served.",
+		Forms:  []Choice{{{"shutdown", 3}, {"resign-first", 1}}, {{"patient", 4}, {"hurried", 1}, {"replica-first", 1}}},
+		Prompt: true, Causes: []Moment{Shutdown, Handshake},
 	})
 	Transfer = add(Row{
 		Kind: "transfer", Class: Procedure, Weight: 2, DenseWeight: 2, GroupWeight: 1,
 		About:  "Leadership is transferred.",
 		Forms:  []Choice{{{"to-member", 3}, {"to-anyone", 1}}},
-		Target: Replica, Causes: afterTransfer,
+		Target: Replica, Prompt: true, Causes: afterTransfer,
 	})
 	Snapshot = add(Row{
 		Kind: "snapshot", Class: Procedure, Weight: 2, DenseWeight: 4, GroupWeight: 2,
 		About:  "A replica takes a snapshot. The operator may then call `Repair`, although the replica is healthy.",
 		Forms:  []Choice{oneOf("alone", "then-repair")},
-		Target: Replica,
+		Target: Replica, Prompt: true,
 	})
 	Reload = add(Row{
 		Kind: "reload", Class: Procedure, Weight: 2, DenseWeight: 2, GroupWeight: 1,
@@ -335,6 +337,11 @@ var (
 		Forms:  []Choice{oneOf("alone", "then-join")},
 		Target: Everything,
 	})
+	AddLearners = add(Row{
+		Kind: "add-learners", Class: Fault, NoGroups: hostOwnsMembers,
+		About:  "Among the requests of clients, learners are added that never start. The membership must agree with each answer.",
+		Target: Everything, ShortOnly: true,
+	})
 	AbandonedRemoval = add(Row{
 		Kind: "abandoned-removal", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
 		About:  "The operator asks for a removal that the leader cannot commit, and then gives up.",
@@ -344,6 +351,11 @@ var (
 		Kind: "wipe", Class: Procedure, Weight: 2, NoGroups: ownSteps,
 		About:   "A member restarts on an empty disk, and is then replaced.",
 		Version: historyVersion,
+	})
+	WipeFounder = add(Row{
+		Kind: "wipe-founder", Class: Fault, NoGroups: ownSteps,
+		About:   "A founder restarts on an empty disk, with its old settings. All steps of the plan begin together with the founding.",
+		Impairs: ItsMachine, ShortOnly: true,
 	})
 	SecondCluster = add(Row{
 		Kind: "second-cluster", Class: Procedure, Weight: 2, NoGroups: otherProtocol,

@@ -7,7 +7,7 @@ import (
 
 // wipeSteps has the steps of a plan with wipes. The others keep founders from meeting, or from asking each other after a wipe.
 var wipeSteps = []shortStep{
-	{Wipe, "", 5},
+	{WipeFounder, "", 5},
 	{Crash, "", 4},
 	{PowerLoss, "at-once", 1},
 	{Isolate, "both-ways", 2},
@@ -20,24 +20,16 @@ const longSilence = 2500 * ms
 // NewWipes returns the plan of a short run in which founders lose their disks, during the founding or after it.
 func NewWipes(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 6))
-	p := &Plan{
-		Format:        Format,
-		Family:        "wipes",
-		Seed:          seed,
-		Short:         ServerProtocol,
-		Replicas:      pick(r, 3, 3, 3, 5),
-		Latency:       LogScale(r.Float64(), ms/5, 4*ms),
-		SyncTime:      LogScale(r.Float64(), ms/5, 4*ms),
-		SnapshotBytes: pick[uint64](r, 256, 4<<20),
-		Dense:         true,
-	}
-	p.Pause = 6*p.Latency + 2*p.SyncTime
+	p := drawShortSettings(r, seed, ServerProtocol)
+	p.Family = "wipes"
+	p.Replicas = pick(r, 3, 3, 3, 5)
+	p.SnapshotBytes = pick[uint64](r, 256, 4<<20)
 
 	// A step at time zero strikes a founder before its first start.
 	at := pick(r, 0, 0, below(r, 4*ShortElection), 6*ShortElection)
 	add := func(k shortStep) {
 		lasts := LogScale(r.Float64(), ShortElection/4, 8*ShortElection).Truncate(ms)
-		if k.kind != Wipe && r.IntN(2) == 0 {
+		if k.kind != WipeFounder && r.IntN(2) == 0 {
 			lasts += longSilence
 		}
 		p.Steps = append(p.Steps, Step{At: at, Kind: k.kind, Form: k.form, Target: pick(r, Leader, r.IntN(60), r.IntN(60)), For: lasts})
@@ -47,7 +39,7 @@ func NewWipes(seed uint64) *Plan {
 	for range 2 + r.IntN(6) {
 		add(weighted(r, wipeSteps, func(s shortStep) int { return s.weight }))
 	}
-	if !p.Has(Wipe) {
+	if !p.Has(WipeFounder) {
 		add(wipeSteps[0])
 	}
 	return p

@@ -17,6 +17,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/daemon"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
@@ -90,6 +91,10 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	if shared == nil {
 		return
 	}
+	if l.world.Plan.Short != "" {
+		l.startVolleys(ctx, h, shared)
+		return
+	}
 	l.readInherited(h)
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
 		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests(), (*user).redisResendable,
@@ -102,6 +107,25 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	l.startWatchers(h, shared)
 	l.startLocks(ctx, h)
 	l.startElection(ctx, h, shared)
+}
+
+// startVolleys starts the clients of a short plan.
+func (l *workload) startVolleys(ctx context.Context, h *history, shared *goClient) {
+	requests := map[plan.Protocol][]func(*user){
+		plan.ServerProtocol: {(*user).embeddedRequest},
+		plan.HTTPProtocol:   {shared.request, (*user).httpRequest},
+		plan.RedisProtocol:  {(*user).redisRequest},
+	}[l.world.Plan.Short]
+	if l.world.Plan.Short == plan.HTTPProtocol {
+		l.startWatchers(h, shared)
+	}
+	l.world.Volleys(ctx, func(r *rand.Rand) {
+		u := l.newUser(h, "")
+		defer u.Disconnect()
+		for range 2 {
+			requests[r.IntN(len(requests))](u)
+		}
+	})
 }
 
 // startUser starts a client that makes a request after each pause.

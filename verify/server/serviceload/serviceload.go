@@ -180,6 +180,17 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 		return
 	}
 	l.startWatchers(h, shared)
+	if l.world.Plan.Short != "" {
+		requests := []func(*user){shared.request, (*user).httpRequest, (*user).redisRequest, (*user).localRequest}
+		l.world.Volleys(ctx, func(r *rand.Rand) {
+			u := l.newUser(h, "")
+			defer u.Disconnect()
+			for range 2 {
+				requests[r.IntN(len(requests))](u)
+			}
+		})
+		return
+	}
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest, (*user).redisRequest,
 		(*user).localRequest, (*user).localRequest, (*user).probeWakeUp} {
 		u := l.newUser(h, "")

@@ -81,10 +81,7 @@ func (c *Client) rest(ctx context.Context, d time.Duration) bool {
 }
 
 // Slot returns the slot of a random member.
-func (c *Client) Slot() int {
-	slots := c.cluster.Slots()
-	return slots[c.Random.IntN(len(slots))]
-}
+func (c *Client) Slot() int { return c.cluster.AnySlot(c.Random) }
 
 // Timeout draws the timeout of a request. It may end within a commit, within a failover, or after both.
 func (c *Client) Timeout() time.Duration {

@@ -15,7 +15,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/verify/server/kvload"
 	"github.com/seaworthy-raft/seaworthy/verify/server/serviceload"
 	"github.com/seaworthy-raft/seaworthy/verify/server/sessionload"
-	"github.com/seaworthy-raft/seaworthy/verify/server/short"
 )
 
 func main() {
@@ -34,8 +33,6 @@ func main() {
 
 func run(t *testing.T, p *plan.Plan) plan.Result {
 	switch {
-	case p.Short != "":
-		return short.Run(t, p, os.Stdout)
 	case p.Groups > 0:
 		return groups.Run(t, p, os.Stdout)
 	case p.Sessions:
