@@ -11,14 +11,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/bench/report"
 )
 
-// details returns all figures.
-func (r *run) details() report.Table {
+// details returns all figures of the given contestants.
+func (r *run) details(contestants ...contestant) report.Table {
 	all := report.Table{{"load", "cluster", "requests/s", "slowest round", "fastest round", "p50 µs",
 		"p99 µs", "snapshots", "CPU µs", "CPU of others"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
-			for _, c := range r.contestants {
+			for _, c := range contestants {
 				k := cell{s.title(l), c.name}
 				f, ok := r.medians(k)
 				if !ok || l.Operation != "" {
@@ -173,7 +173,7 @@ func percent(part float64) string {
 // text formats the results for a terminal.
 func (r *run) text() string {
 	var b strings.Builder
-	for _, t := range []report.Table{r.details(), r.summary(), r.releases(), r.durations()} {
+	for _, t := range []report.Table{r.details(r.contestants...), r.summary(), r.releases(), r.durations()} {
 		fmt.Fprintln(&b, t.Text())
 	}
 	for _, c := range r.complaints {
@@ -238,10 +238,12 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d -loads '%[10
 
 ## Results
 
+These are seaworthy's figures. The ratios compare them with those of the other clusters, which the run prints in full.
+
 %s`, "´", "`"), electionTimeout, heartbeatInterval, arrivalInterval, report.Thousands(smallCommands.Keys),
 		report.Thousands(largeCommands.Keys), report.Thousands(smallCommands.snapshotEntries()),
 		largeCommands.SnapshotBytes>>20, hugeState.SnapshotBytes>>20, snapshotsMin,
-		settleTime, r.length, warmTime, r.rounds, operationTime, r.details().Markdown(2))
+		settleTime, r.length, warmTime, r.rounds, operationTime, r.details(seaworthy).Markdown(2))
 	if len(r.complaints) > 0 {
 		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.complaints, "\n- "))
 	}
