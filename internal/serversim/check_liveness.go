@@ -203,10 +203,13 @@ func (c *Cluster) Converged(ctx context.Context) error {
 	}
 	slices.Sort(want.Voters)
 	var doubtful []core.ReplicaID
+	var agreed core.ReplicaID
 	c.world.locked(func() {
+		agreed = c.agreed
 		want.Learners = slices.Sorted(slices.Values(c.idle))
 		doubtful = slices.Clone(c.doubtful)
 	})
+	var highest []core.ReplicaID
 	for _, n := range members {
 		p := n.serving()
 		if p == nil {
@@ -226,6 +229,10 @@ func (c *Cluster) Converged(ctx context.Context) error {
 			return fmt.Errorf("%v has the voters %v and the learners %v; want %v and %v, committed", n, got.Voters, got.Learners,
 				want.Voters, want.Learners)
 		}
+		if got.HighestID() < agreed { // a member that has just restarted may not have learned of it again
+			return fmt.Errorf("%v would accept a new member with the ID %d, which has been used", n, agreed)
+		}
+		highest = append(highest, got.HighestID())
 		for _, other := range members {
 			if m := other.member(); got.Member(m.ID).Address != m.Address {
 				return fmt.Errorf("%v has %v at %q instead of %q", n, other, got.Member(m.ID).Address, m.Address)
@@ -235,6 +242,7 @@ func (c *Cluster) Converged(ctx context.Context) error {
 			return fmt.Errorf("%v is at cluster version %d of %d", n, v.Cluster, v.Supported)
 		}
 	}
+	c.world.locked(func() { c.agreed = max(c.agreed, slices.Min(highest)) })
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // checkSurvival ends a run. A replica serves from memory, which hides what it has done to its disk. So all machines lose
@@ -41,15 +42,49 @@ func (w *World) checkSurvival() {
 		}
 	}
 
+	AnyOf(w, w.current().Members()).checkStoredLog()
 	majority.Run()
 	for i, set := range sets {
 		w.checkData(set, AnyOf(w, Without(set.Members(), absent...)), committed[i])
 	}
 
+	if !w.Plan.EndsInCalm() {
+		return
+	}
 	rest.Run()
 	for _, set := range sets {
 		w.Await("convergence after the last power loss", set.Converged)
 		w.Await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
+	}
+}
+
+// checkStoredLog reads the log of a node that is down, as all offline commands do. It must have every entry once.
+func (n *Node) checkStoredLog() {
+	w := n.cluster.world
+	if w.Plan.Groups > 0 || w.Plan.Options.OwnStorage { // Scan supports neither
+		return
+	}
+
+	_, err := n.offline(func(p *Process) error {
+		return server.Offline{Dir: p.Dir()}.Scan(func(stored server.Contents) error {
+			last := stored.SnapshotIndex
+			for e, err := range stored.All() {
+				if err != nil {
+					return err
+				}
+				if e.Index != last+1 {
+					return fmt.Errorf("entry %d follows entry %d", e.Index, last)
+				}
+				last = e.Index
+			}
+			if last < stored.Commit {
+				return fmt.Errorf("it ends with entry %d, and entry %d is committed", last, stored.Commit)
+			}
+			return nil
+		})
+	})
+	if err != nil && w.Context().Err() == nil {
+		w.Fail(plan.NoLoss, fmt.Sprintf("the log of %v cannot be read offline: %v", n, err))
 	}
 }
 

@@ -43,6 +43,7 @@ type Cluster struct {
 	// The world's lock guards the following fields.
 	nodes    []*Node // the members that should be running
 	highest  core.ReplicaID
+	agreed   core.ReplicaID   // the highest ID that all members have known, also before a recovery
 	idle     []core.ReplicaID // members that never start
 	doubtful []core.ReplicaID // learners that never start, and that may or may not be members
 	struck   *Node            // the target of the latest step, in a dense plan

@@ -219,8 +219,9 @@ func (n *Node) boot() *Process {
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: LogMemoryBytes, Limits: Limits(w.Plan.Tight),
 		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax,
 		Tick: w.Plan.Options.Tick, ElectionTicks: w.Plan.Options.ElectionTicks, HeartbeatTicks: w.Plan.Options.HeartbeatTicks}
-	if w.Plan.Short != "" { // its few entries would all fit, and no follower would need a snapshot
-		p.Config.Limits.TrailingBytes = 0
+	if w.Plan.Short != "" {
+		p.Config.Limits.TrailingBytes = 0 // its few entries would all fit, and no follower would need a snapshot
+		p.Config.CompareInterval *= 5     // the entries of checkpoints would hide whatever waits for the next request
 	}
 	serverenv.EnvOf(&p.Config).DialClients = func(ctx context.Context, _, address string) (net.Conn, error) {
 		return p.dial(ctx, address)
@@ -396,6 +397,9 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	defer cancel()
 	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
 	abrupt, limit := how.replicaFirst && Exact, how.timeout+frontEndGrace+1100*time.Millisecond
+	if w.hasUserWorkload() { // its own listeners do not learn the timeout
+		limit += DrainTime - how.timeout
+	}
 	if abrupt { // each call of Shutdown has its own grace period
 		limit += time.Second
 	}

@@ -10,12 +10,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 )
 
-// aimTime is how long a step waits for its moment.
-const aimTime = 2 * time.Second
+// aimTime returns how long a step waits for its moment.
+func (w *World) aimTime() time.Duration {
+	if w.Plan.Short != "" { // enough for an election
+		return 4 * w.Plan.ElectionTimeout()
+	}
+	return 2 * time.Second
+}
 
 // strike injects a fault: at once, or at its moment if that comes in time.
 func (w *World) strike(planned plan.Step) {
-	if !plan.Frequent(planned.On) && planned.At > 0 {
+	switch {
+	case plan.Frequent(planned.On): // its moment lies within the requests
+		w.volley()
+	case planned.At > 0:
 		w.rushClients()
 	}
 	s := w.NewStep(planned)
@@ -28,7 +36,7 @@ func (w *World) strike(planned plan.Step) {
 	if plan.Frequent(s.On) || s.Target != plan.Leader {
 		site = s.site()
 	}
-	w.Strike(planned, site, aimTime, func(h engine.Hit) {
+	w.Strike(planned, site, w.aimTime(), func(h engine.Hit) {
 		s.cluster = w.current()
 		members := s.cluster.Members()
 		i := slices.IndexFunc(members, func(n *Node) bool { return n.Slot == int(h.Site) })

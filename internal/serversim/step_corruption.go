@@ -121,6 +121,7 @@ func (s *Step) corrupt() {
 	if !c.spoil(n, spoil) {
 		return
 	}
+	c.keepBusy(n, 3*compareInterval) // requests are in flight when it learns of the corruption
 	if s.Is("disputed") {
 		c.dispute(n, corrupter)
 	} else if c.awaitQuarantine(i) {
@@ -202,7 +203,7 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 }
 
 func (c *Cluster) others(n *Node) []*Node {
-	return slices.DeleteFunc(c.Members(), func(m *Node) bool { return m == n })
+	return Without(c.Members(), n)
 }
 
 // dispute corrupts a second member in another way. Among three, no digest then has a majority.

@@ -47,12 +47,12 @@ func (s *Step) recover() {
 	if wipe { // only a reachable survivor can prevent that
 		w.awaitLastFault()
 	}
-	if !w.Await("convergence before a disaster", c.Converged) {
+	if !w.Await("convergence before a disaster", c.Converged) || !w.Await("a durable membership", n.membershipIsDurable) {
 		return
 	}
 	if wipe {
 		var start engine.Undo
-		others := slices.DeleteFunc(c.Members(), func(m *Node) bool { return m == n })
+		others := c.others(n)
 		for _, m := range others {
 			start.Add(m.Down(Kill))
 			m.wipe()
@@ -123,7 +123,10 @@ func (c *Cluster) rescue(fork core.Index, survivors ...*Node) {
 	w := c.world
 	c.end()
 	next := w.newCluster(Recovered, c, c.id)
-	next.highest = c.highest
+	w.locked(func() {
+		next.highest = c.highest
+		next.agreed = c.agreed
+	})
 	var nodes []*Node
 	var voters []core.ReplicaID
 	for i, n := range survivors {

@@ -9,25 +9,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/hardware"
 )
 
-func (s *Step) isolate() {
-	var cuts engine.Undo
-	for peer := range streams.Site(Slots) {
-		if !s.Is("inbound") {
-			cuts.Add(s.world.Network.Cut(s.site(), peer))
-		}
-		if !s.Is("outbound") {
-			cuts.Add(s.world.Network.Cut(peer, s.site()))
-		}
-	}
-	s.last(cuts...)
-}
+func (s *Step) isolate() { s.last(s.world.cutOff(s.Node, !s.Is("outbound"), !s.Is("inbound"))) }
 
 // Isolate cuts a node off from its peers, until heal is called.
-func (w *World) Isolate(n *Node) (heal func()) {
+func (w *World) Isolate(n *Node) (heal func()) { return w.cutOff(n, true, true) }
+
+func (w *World) cutOff(n *Node, inbound, outbound bool) (heal func()) {
 	var cuts engine.Undo
 	for peer := range streams.Site(Slots) {
-		cuts.Add(w.Network.Cut(streams.Site(n.Slot), peer))
-		cuts.Add(w.Network.Cut(peer, streams.Site(n.Slot)))
+		if outbound {
+			cuts.Add(w.Network.Cut(streams.Site(n.Slot), peer))
+		}
+		if inbound {
+			cuts.Add(w.Network.Cut(peer, streams.Site(n.Slot)))
+		}
 	}
 	return cuts.Run
 }

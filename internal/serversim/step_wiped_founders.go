@@ -60,15 +60,6 @@ func (c *Cluster) probeInVolleys(ctx context.Context) {
 	w.Volleys(ctx, func(*rand.Rand) { c.probeOnce(AnyOf(w, c.Members()), AttemptTimeout) })
 }
 
-// probeOnce reads and writes at a node, if that runs. The calls may fail, but are checked if they succeed.
-func (c *Cluster) probeOnce(n *Node, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(c.world.Context(), timeout)
-	defer cancel()
-	if r := c.ReplicaAt(n); r != nil && r.barrier(ctx) == nil {
-		_ = c.Probe(ctx, r)
-	}
-}
-
 // founderPatience is how long an empty founder tries a silent one.
 const founderPatience = 2 * time.Second
 

@@ -76,6 +76,27 @@ func (w *World) rushClients() {
 	Sleep(w.Context(), w.drawLead())
 }
 
+// keepBusy sends overlapping requests to a node for a while. It returns at once.
+func (c *Cluster) keepBusy(n *Node, d time.Duration) {
+	const requestsMax = 30
+	w := c.world
+	pause := max(w.CommitTime()/3, d/requestsMax)
+	w.volleyCalls.start(func() {
+		for until := w.Now() + d; w.Now() < until && Sleep(w.serving, pause); {
+			w.volleyCalls.start(func() { c.probeOnce(n, AttemptTimeout) })
+		}
+	})
+}
+
+// probeOnce reads and writes at a node, if that runs. The calls may fail, but their answers are checked.
+func (c *Cluster) probeOnce(n *Node, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(c.world.Context(), timeout)
+	defer cancel()
+	if r := c.ReplicaAt(n); r != nil && r.barrier(ctx) == nil {
+		_ = c.Probe(ctx, r)
+	}
+}
+
 // drawLead draws the time from a volley to the event that it is to meet.
 func (w *World) drawLead() time.Duration {
 	longest := w.CommitTime()

@@ -173,9 +173,11 @@ func (w *World) execute() {
 	w.deployment.StartClients(serving)
 
 	var monitors sync.WaitGroup
-	monitors.Go(func() { w.monitorAvailability(serving) })
-	monitors.Go(func() { w.monitorClocks(serving) })
-	monitors.Go(func() { w.keepQuiet(serving) })
+	if w.Plan.Short == "" { // each of these needs seconds to find anything
+		monitors.Go(func() { w.monitorAvailability(serving) })
+		monitors.Go(func() { w.monitorClocks(serving) })
+		monitors.Go(func() { w.keepQuiet(serving) })
+	}
 
 	var faults sync.WaitGroup
 	var procedures, alone []plan.Step

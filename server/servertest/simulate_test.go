@@ -119,10 +119,8 @@ func TestSimulateFindsAnUnsafeRetry(t *testing.T) {
 		}
 		return reply, nil
 	}
-	for seed := range uint64(20) {
-		p := plan.New(seed)
-		p.Steps, p.Pause = []plan.Step{{Kind: plan.Reset, Target: plan.Leader, For: p.Duration}}, 20*time.Millisecond
-		if r := serversim.Run(t, p, service.workload, io.Discard); r.Property == plan.Linearizability {
+	for seed := range uint64(40) {
+		if r := serversim.Run(t, plan.NewShort(seed), service.workload, io.Discard); r.Property == plan.Linearizability {
 			return
 		}
 	}

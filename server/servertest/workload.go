@@ -69,6 +69,8 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 
 const (
 	clients = 3
+	// volleyClients bounds the concurrent requests of a short plan, and so the cost of the check.
+	volleyClients = 6
 	// unknownMax bounds the writes of unknown outcome, each of which can double the cost of the check. After that many,
 	// clients only read.
 	unknownMax     = 10
@@ -76,6 +78,10 @@ const (
 )
 
 func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
+	if l.world.Plan.Short != "" {
+		l.startVolleys(ctx, c)
+		return
+	}
 	for client := range clients {
 		r := l.world.NewRandom()
 		l.world.Go(func() {
@@ -85,6 +91,26 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 			}
 		})
 	}
+}
+
+// startVolleys lets the clients that are idle at a volley make a few requests.
+func (l *workload) startVolleys(ctx context.Context, c *serversim.Cluster) {
+	var sessions [volleyClients]clientSession
+	idle := make(chan int, volleyClients)
+	for client := range volleyClients {
+		idle <- client
+	}
+
+	l.world.Volleys(ctx, func(r *rand.Rand) {
+		select {
+		case client := <-idle:
+			for range 2 {
+				l.request(c, client, &sessions[client], r)
+			}
+			idle <- client
+		default:
+		}
+	})
 }
 
 func (l *workload) request(c *serversim.Cluster, client int, own *clientSession, r *rand.Rand) {

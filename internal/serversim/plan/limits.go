@@ -69,6 +69,7 @@ var Limits = []Limit{
 	{Name: "server/internal/logspace.idleLogBytes", Min: 256},
 	{Name: "server/internal/logspace.residentBytesMax", Min: 256, Type: "uint64"},
 	{Name: "server/internal/logspace.shrinkBytesMin", Min: 1 << 10, Type: "uint64"},
+	{Name: "server/internal/transport.answerBytesMax", Min: 64, Refuses: true},
 	{Name: "server/internal/transport.bulkBytes", Min: 256},
 	{Name: "server/internal/transport.chunkRepeatMin", Min: int64(100 * ms)},
 	{Name: "server/internal/transport.congestedBytes", Min: 64},

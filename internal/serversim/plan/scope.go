@@ -21,17 +21,16 @@ func (p *Plan) Pauses() bool {
 const briefFaultMax = 4 * time.Second
 
 // BoundsAvailability reports whether a healthy majority must serve within a fixed time. With tight limits, a member applies
-// its backlog hardly faster than clients write. After disk errors, it backs off for as long as those have lasted. A cluster
-// whose founders are wiped may never serve.
+// its backlog hardly faster than clients write. After disk errors, it backs off for as long as those have lasted.
 func (p *Plan) BoundsAvailability() bool {
 	failsForLong := func(s Step) bool {
 		return s.For > briefFaultMax && slices.Contains([]Kind{DiskFull, DiskError, FlakyDisks, FlakyStart, Descriptors}, s.Kind)
 	}
-	return !p.Tight && !p.Has(WipeFounder) && !slices.ContainsFunc(p.Steps, failsForLong)
+	return !p.Tight && !slices.ContainsFunc(p.Steps, failsForLong)
 }
 
-// EndsInCalm reports whether a run waits until no replica shows the effects of a fault. That takes many election timeouts,
-// and would cost a short run more than all its steps.
+// EndsInCalm reports whether a run waits until no replica shows the effects of a fault, and until all have returned from the last
+// power loss. That takes many election timeouts, and would cost a short run more than all its steps.
 func (p *Plan) EndsInCalm() bool { return p.Short == "" }
 
 // quietSyncMax is the slowest sync with which the clients cannot saturate a disk.
@@ -41,7 +40,7 @@ const quietSyncMax = 2 * ms
 // leaders by themselves, and the service makes some of its snapshots fail.
 func (p *Plan) Quiet() bool {
 	o := &p.Options
-	strained := p.Tight || p.Large || p.SyncTime > quietSyncMax || o.Volume != "" || o.OwnStorage || o.ExcessDrift || p.Short != ""
+	strained := p.Tight || p.Large || p.SyncTime > quietSyncMax || o.Volume != "" || o.OwnStorage || o.ExcessDrift
 	return p.Groups == 0 && !p.Service && !strained && !slices.ContainsFunc(p.Steps, disturbs)
 }
 

@@ -115,7 +115,7 @@ func (p *Plan) setShort(protocol Protocol) {
 // addEpisode extends a short plan by up to three steps that overlap.
 func (p *Plan) addEpisode(r *rand.Rand, kinds []shortStep) {
 	at := p.Duration + LogScale(r.Float64(), 2*p.Pause, 3*ShortElection)
-	for range 1 + r.IntN(3) {
+	for i := range 1 + r.IntN(3) {
 		k := pick(r, kinds...)
 		s := Step{
 			At:     at + below(r, p.Pause),
@@ -127,12 +127,26 @@ func (p *Plan) addEpisode(r *rand.Rand, kinds []shortStep) {
 		if r.IntN(20) == 0 { // it outlasts an attempt of the Go client, and the wait of a Redis command for a leader
 			s.For += 1500 * ms
 		}
+		if i > 0 && RowOf(s.Kind).Aimable && r.IntN(2) == 0 {
+			p.aimAfter(r, &s, p.Steps[len(p.Steps)-1])
+		}
 		p.Steps = append(p.Steps, s)
 		p.Duration = max(p.Duration, s.At+s.For)
 		if r.IntN(2) == 0 { // the next one meets this one's consequences, or its repair
 			at += pick(r, below(r, s.For), s.For)
 		}
 	}
+}
+
+// aimAfter makes a fault wait for a moment of the election that an earlier step may cause, or else for one of a request.
+func (p *Plan) aimAfter(r *rand.Rand, s *Step, earlier Step) {
+	row := RowOf(earlier.Kind)
+	if slices.Contains(row.Causes, Elected) && (earlier.Target == Leader || row.Target != Machine) {
+		s.At = earlier.At
+		aimAt(s, r, p, pick(r, Elected, Elected, Campaign, Vote))
+		return
+	}
+	aimAt(s, r, p, pick(r, frequentMoments...))
 }
 
 // LogScale maps a fraction from 0 to 1 to a duration, on a logarithmic scale. It rounds to microseconds, because the last
