@@ -177,7 +177,7 @@ var Limits = []Limit{
 	{Name: "kvserver/internal/httpapi.txnIdle", Min: int64(100 * ms)},
 	{Name: "client.fullPause", Min: int64(200 * ms)},
 	{Name: "kv/bolt.retryTime", Min: int64(200 * ms)},
-	{Name: "internal/servicekit/worker.pauseMax", Min: int64(500 * ms)},
+	{Name: "service/internal/worker.pauseMax", Min: int64(500 * ms)},
 
 	{Name: "wal.compressMin", Min: 64},
 	{Name: "wal.markEvery", Min: 64 << 10, Type: "int64"},
@@ -187,13 +187,14 @@ var Limits = []Limit{
 
 // movedPackages has the directories of the packages that have moved since their limits were named.
 var movedPackages = map[string]string{
-	"internal/host/failover": "internal/servicekit/failover",
-	"internal/host/node":     "internal/servicekit/node",
-	"internal/host/node/web": "internal/servicekit/node/web",
-	"internal/hosting":       "internal/host/serverenv",
-	"internal/journal":       "internal/host/journal",
-	"internal/logqueue":      "internal/host/logqueue",
-	"server/internal/trunk":  "server/multiraft/internal/trunk",
+	"internal/host/failover":  "internal/servicekit/failover",
+	"internal/host/node":      "internal/servicekit/node",
+	"internal/host/node/web":  "internal/servicekit/node/web",
+	"internal/hosting":        "internal/host/serverenv",
+	"internal/journal":        "internal/host/journal",
+	"internal/logqueue":       "internal/host/logqueue",
+	"server/internal/trunk":   "server/multiraft/internal/trunk",
+	"service/internal/worker": "internal/servicekit/worker",
 }
 
 // Constant returns the directory of the package that declares the limit's constant, and the constant's name.
