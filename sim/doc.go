@@ -26,6 +26,9 @@
 // Raft's safety properties, and those of the code around a replica, are checked after every event. The first violation ends
 // the run, and [Failure] names and explains the property.
 //
+// The focus "tiny" selects another kind of run, which is about ten times as cheap. It has only replicas, on disks in memory, and
+// checks only their safety under faults.
+//
 // # What you can replace
 //
 //   - [Options.Workload]: the state machine, its clients and its model. See package [workload]. The default is the
@@ -35,7 +38,7 @@
 //   - [Options.Disk]: the storage. See [Disk].
 //   - [Options.Host]: the code that handles a replica's output. See [Layer].
 //
-// [Options.Trace] receives every event of a run. [Options.Reached] and [Options.Forks] let a search branch off a run.
+// [Options.Trace] receives every event of a run.
 //
 // # Source layout
 //
@@ -78,7 +81,7 @@
 //
 //	trace.go                   the trace and its hash
 //	lasting.go                 announces the end of each fault that lasts
-//	situations.go              the situations and forks by which a search branches off a run
+//	tiny.go                    gives the runs of package tiny the same trace and result
 //	phases.go                  a replica's role and work in progress, as a trigger for faults
 //	budget.go                  the limits on a run's events
 //	aliases.go                 names that other packages declare
@@ -112,7 +115,7 @@
 //	membership          monitor_blocked.go, monitor_promotions.go, monitor_promotions_evidence.go
 //	reads               monitor_reads.go, monitor_reads_unconfirmed.go, monitor_reads_early.go, monitor_reads_steps.go
 //	snapshot transfers  monitor_streams.go, monitor_streams_chunks.go, monitor_streams_rewinds.go, monitor_streams_incoming.go
-//	disks               monitor_durability.go, monitor_writes.go, monitor_backlog.go
+//	disks               monitor_writes.go, monitor_backlog.go
 //	messages            monitor_messages.go, monitor_traffic.go
 //	time                monitor_timers.go, monitor_logtime.go
 //	limits, refusals    monitor_bounds.go, monitor_limits.go, monitor_refusals.go
@@ -167,8 +170,7 @@ package sim
 //  3. Carry it out in strike in fault_reflex.go. Draw each decision from w.source, so that runs replay and shrink. The fault
 //     must end when the cluster heals.
 //  4. Describe it in sim/scenario/reflex.go and docs/testing/fault-model.md.
-//  5. Add a bug to the bank that only this fault exposes, and check that make hunt SEEDS=2000 passes without the bug. If
-//     TestFewRunsAreRare fails, run the command that it names.
+//  5. Add a bug to the bank that only this fault exposes, and check that make hunt SEEDS=2000 passes without the bug.
 //
 // If a check cannot hold in some situation, give that exemption its own if, a row in internal/check/exempt that says what it
 // leaves undetected, and a call of excuse. Then plant the mistake that it could hide, and hunt for it.

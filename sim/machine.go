@@ -139,15 +139,11 @@ func (h *host) runTask() {
 }
 
 func (h *host) traceTask(t *replica.Task) {
-	work := uint64(len(t.Entries))
-	if t.Kind == replica.TaskQuery {
-		work = uint64(t.Queries())
-	}
 	digest := uint64(0)
 	if t.Kind != replica.TaskSave {
 		digest = h.machine.machine.Digest()
 	}
-	h.w.emit(TraceTask, h.index, uint64(t.Kind), uint64(t.Index), work, digest)
+	h.w.emitTask(h.index, t, digest)
 }
 
 // work is the pending work of a state machine.

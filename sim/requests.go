@@ -213,14 +213,7 @@ func (h *host) requestFor(a *replica.Answer) (slot uint32, q *request) {
 
 // answerAdmin handles the answer to an administrative request.
 func (h *host) answerAdmin(q *adminRequest, a *replica.Answer) {
-	what := uint64(a.Index)
-	switch {
-	case a.Kind == replica.AnswerRefused:
-		what = uint64(a.Reason)
-	case q.kind >= plan.OpTransfer:
-		what = uint64(a.Leader)
-	}
-	h.w.emit(TraceAnswered, h.index, uint64(q.kind), a.Tag, uint64(a.Kind), what)
+	h.w.emitAnswered(h.index, q.kind, a)
 	for _, d := range h.w.faults.answers {
 		d.sawAnswer(h, q, a)
 	}

@@ -177,6 +177,40 @@ func (h *host) emitStart(s *core.Status) {
 	h.w.publish(TraceEvent{Kind: TraceStart, Replica: h.index, Words: [4]uint64{uint64(h.disk.boot), last, term, snapshot}})
 }
 
+func (w *world) emitSubmit(at int, wr *replica.Write) {
+	last := uint64(0)
+	if n := len(wr.Entries); n > 0 {
+		last = uint64(wr.Entries[n-1].Index)
+	}
+	w.emitWith(TraceSubmit, at, wr.Seq, uint64(len(wr.Entries)), last, uint64(wr.HardState.Term),
+		func() string { return show.Write(wr) })
+}
+
+// emitTask emits a TraceTask. state is the digest of the state machine.
+func (w *world) emitTask(at int, t *replica.Task, state uint64) {
+	work := uint64(len(t.Entries))
+	if t.Kind == replica.TaskQuery {
+		work = uint64(t.Queries())
+	}
+	w.emit(TraceTask, at, uint64(t.Kind), uint64(t.Index), work, state)
+}
+
+func (w *world) emitMembers(at int, c *core.Configuration) {
+	w.emit(TraceMembers, at, uint64(c.Index), bitsOf(c.Voters), bitsOf(c.Outgoing), bitsOf(c.Learners))
+}
+
+// emitAnswered emits the answer to an administrative request.
+func (w *world) emitAnswered(at int, request plan.Request, a *replica.Answer) {
+	what := uint64(a.Index)
+	switch {
+	case a.Kind == replica.AnswerRefused:
+		what = uint64(a.Reason)
+	case request >= plan.OpTransfer:
+		what = uint64(a.Leader)
+	}
+	w.emit(TraceAnswered, at, uint64(request), a.Tag, uint64(a.Kind), what)
+}
+
 func (w *world) fold(kind TraceKind, replica int, a, b, c, d uint64) {
 	h := digest.Word(w.hash, uint64(kind)|uint64(uint8(replica))<<8|w.now<<16)
 	h = digest.Word(h, a)
@@ -191,16 +225,17 @@ func (w *world) publish(e TraceEvent) { w.publishAt(w.now, e) }
 // publishAt is like publish, for an event at a time between the current step and the next.
 func (w *world) publishAt(at uint64, e TraceEvent) {
 	e.Step, e.At = w.steps, at
+	var running *replica.Replica
 	if e.Replica >= 0 {
-		e.Tick = w.hosts[e.Replica].clock.Delivered
+		running, e.Tick = w.replicaAt(e.Replica)
 	}
 	if inTimeline(e.Kind, e.Words[0]) {
 		w.timeline.add(&e)
 	}
 	if w.sink != nil {
 		w.published = e
-		if e.Replica >= 0 && w.hosts[e.Replica].replica != nil {
-			w.published.Core = w.hosts[e.Replica].replica.Core()
+		if running != nil {
+			w.published.Core = running.Core()
 		}
 		w.sink(&w.published)
 	}

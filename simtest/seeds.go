@@ -139,7 +139,7 @@ func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario, 
 			}
 			again := func() *sim.Options {
 				run := c.recording(seed)
-				run.Focus, run.Forks = out.Focus, out.Forks
+				run.Focus, run.Source = out.Focus, out.Recording()
 				return run
 			}
 			if passed := passesWithVaryingSnapshots(dog, out, again); passed != nil {

@@ -85,8 +85,9 @@ A bug can make a run huge, so each phase has a budget:
              unless you set GOMEMLIMIT.
 
 Five seeds in six are rough runs: short, with tiny logs and limits, and with
-faults at narrow windows. If one reaches a rare situation, the hunt also runs
-branches of it. --focus=-rough runs only the long, ordinary scenarios.
+faults at narrow windows. --focus=-rough runs only the long, ordinary scenarios.
+Without --focus, each seed also gets ten tiny runs, which check only the safety
+of the protocol. They take about half of the time.
 
 --focus names features that every scenario must have, as comma-separated words
 or as letters. Focused runs are short and dense with faults. A leading minus

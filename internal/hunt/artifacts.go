@@ -33,9 +33,7 @@ const (
 // becomes nondeterminism, whatever else was wrong. Files that could not be written are listed in out.NotWritten. If the
 // usual directory must not be overwritten, the new one gets a numbered name.
 func (o *Options) leaveFolder(out *Outcome) {
-	so := o.again(out)
-	so.Source = choice.NewRecording(out.Seed)
-	o.record(out, so, cli.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
+	o.record(out, o.again(out), cli.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
 }
 
 // SeedFolder returns the name of the directory for a failing seed.

@@ -14,7 +14,7 @@ import (
 )
 
 // Checked says how much a hunt's passes are worth: which of its drills have completed, and how often its checks were
-// waived. The counts include the branches of each seed. Each map is nil until it has an element.
+// waived. The counts include the tiny runs of each seed. Each map is nil until it has an element.
 type Checked struct {
 	// Drills has the counts for each name of sim.Scenario.Drill that was drawn.
 	Drills map[string]DrillCounts `json:"drills,omitempty"`

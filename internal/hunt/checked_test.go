@@ -21,7 +21,7 @@ func TestSummaryCountsDrillsAndExemptions(t *testing.T) {
 	} {
 		o := &Outcome{Verdict: sim.Passed.String(), Tally: sim.Tally{Drill: drill}}
 		o.Exemptions.Note(exempt.MissingCopy)
-		o.others.add(&o.Tally) // a branch with the same result
+		o.others.add(&o.Tally) // another run with the same result
 		s.add(o)
 	}
 

@@ -60,7 +60,7 @@ type Checkpoint struct {
 	Verdicts    map[string]uint64 `json:"verdicts"`     // the number of seeds with each verdict
 	Totals
 	Checked
-	SimulatedNanos uint64            `json:"simulated_nanos"` // the virtual time of all seeds and their branches
+	SimulatedNanos uint64            `json:"simulated_nanos"` // the virtual time of all runs
 	RealSeconds    float64           `json:"real_seconds"`    // wall-clock time
 	CPUSeconds     float64           `json:"cpu_seconds"`     // CPU time
 	Marks          map[string]uint64 `json:"marks"`           // how often each coverage mark was reached

@@ -2,8 +2,8 @@
 // hunt. This package holds the simulator's goroutines, clocks and files; each run is single-threaded and independent of
 // the others.
 //
-// Most seeds of a hunt get short, rough scenarios. When such a run reaches a rare situation, the hunt also runs
-// branches of it, and the seed fails if one of those does.
+// Most seeds of a hunt get short, rough scenarios. In a hunt without a focus, each seed also gets some tiny runs, and fails if
+// one of those does.
 //
 // The result of a hunt does not depend on the number of workers. Outcomes are put back into seed order before they
 // are counted, printed or folded into the hunt's trace hash. A hunt that stops early (its time is up, ten seeds

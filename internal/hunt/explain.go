@@ -3,7 +3,6 @@ package hunt
 import (
 	"io"
 
-	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/hunt/report"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -20,7 +19,7 @@ func (s *Single) Explain(w io.Writer, out *SingleOutcome) error {
 		}
 		so.Workload, so.Disk, so.Host = s.Workload, s.Disk, s.Host
 	} else {
-		so.Source, so.Forks = choice.New(s.Seed), out.Forks
+		so = o.again(out.Outcome)
 	}
 	events := report.NewRecorder(out.Failure)
 	so.Trace, so.KeepHistory = events.Add, true

@@ -48,8 +48,9 @@ type Options struct {
 	// FailuresMax is the number of failing seeds after which to stop; 0 means the
 	// constant FailuresMax.
 	FailuresMax int
-	// Focus names features that every scenario must have (see scenario.ParseFocus). If it is empty, each seed picks its own.
-	// Unless it requires a feature, or Scenario, Workload, Disk or Host is set, most seeds get the feature "rough".
+	// Focus names features that every scenario must have (see scenario.ParseFocus). If it is empty, each seed picks its own,
+	// and gets tiny runs too. Unless it requires a feature, most seeds get the feature "rough". Neither holds if Scenario,
+	// Workload, Disk or Host is set.
 	Focus string
 	// Scenario, if not nil, is run with every seed, in place of one drawn from the seed.
 	Scenario *sim.Scenario
@@ -86,8 +87,10 @@ type Options struct {
 
 	stop func() bool // sim.Options.Stop
 
-	// Tests replace simulate, which defaults to sim.Run, and create, which defaults to os.Create.
+	// Tests replace simulate, which defaults to sim.Run, and create, which defaults to os.Create. With another
+	// simulate, tinyRuns does not default to tinyRunsEach.
 	simulate func(*sim.Options) *sim.Result
+	tinyRuns uint64
 	create   func(name string) (io.WriteCloser, error)
 }
 
@@ -147,6 +150,7 @@ func (o *Options) setDefaults() {
 	}
 	if o.simulate == nil {
 		o.simulate = sim.Run
+		o.tinyRuns = tinyRunsEach
 	}
 	if o.create == nil {
 		o.create = createFile
@@ -262,7 +266,7 @@ func (o Options) RunSeed(seed uint64) *Outcome {
 	return out
 }
 
-// runSeed runs one seed with its branches. It runs one seed in twenty a second time, to detect nondeterminism.
+// runSeed runs one seed with its tiny runs. It runs one seed in twenty a second time, to detect nondeterminism.
 func (o *Options) runSeed(seed uint64) *Outcome {
 	first := o.search(seed)
 	if o.Command != nil {
@@ -286,9 +290,10 @@ func (o *Options) simOptions(seed uint64) *sim.Options {
 		Host: o.Host, OnCall: o.OnCall, Stop: o.stop}
 }
 
-// again returns the options that repeat the run that out describes.
+// again returns the options that repeat and record the run that out describes.
 func (o *Options) again(out *Outcome) *sim.Options {
 	so := o.simOptions(out.Seed)
-	so.Forks = out.Forks
+	so.Focus = out.Focus
+	so.Source = out.Recording()
 	return so
 }

@@ -1,9 +1,11 @@
 package hunt
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -23,11 +25,8 @@ const (
 
 // Outcome is what a hunt keeps of one run: a few kilobytes.
 type Outcome struct {
-	Seed  uint64
-	Focus string // the focus with which the scenario was drawn
-	// Forks is empty unless the seed's own run passed and one of its branches failed. The outcome then describes that
-	// branch, which sim.Options.Forks repeats.
-	Forks   []sim.Fork
+	Seed    uint64
+	Focus   string // the focus with which the scenario was drawn
 	Verdict string
 	// ExitCode is the exit code of a command that runs this seed alone.
 	ExitCode int
@@ -61,10 +60,16 @@ type Outcome struct {
 
 	TraceHash uint64
 	sim.Tally
-	others branchTotals
+	// tinySeed is zero unless the seed's own run has passed and one of its tiny runs has failed. The outcome then describes
+	// that run, whose decisions come from tinySeed.
+	tinySeed uint64
+	others   runTotals // the seed's other runs
 	// abandoned means that an interrupt has ended the seed before it had a verdict.
 	abandoned bool
 }
+
+// Recording returns a new source that makes and records the decisions of the run.
+func (o *Outcome) Recording() *choice.Source { return choice.NewRecording(cmp.Or(o.tinySeed, o.Seed)) }
 
 // Failed reports whether the run has a nonzero exit code.
 func (o *Outcome) Failed() bool { return o.ExitCode != ExitPassed }

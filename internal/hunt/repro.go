@@ -38,7 +38,7 @@ type Repro struct {
 	Version int    `json:"version"`         // the version of this format
 	Seed    uint64 `json:"seed"`            // the run's seed
 	Focus   string `json:"focus,omitempty"` // the run's features
-	// Forks is set if the run was a branch of the seed. A replay does not need it, because the tape has all decisions.
+	// Forks is set only in runs that v0.10.0 or earlier has saved. A replay needs it only if the tape was removed.
 	Forks []sim.Fork `json:"forks,omitempty"`
 
 	Verdict   string `json:"verdict"`            // the run's verdict, as in SeedLine
@@ -69,7 +69,7 @@ type Repro struct {
 // reproOf returns the Repro for the run with options so, outcome out and result r.
 func reproOf(out *Outcome, so *sim.Options, r *sim.Result) *Repro {
 	p := &Repro{
-		Version: reproVersion, Seed: out.Seed, Focus: so.Focus, Forks: out.Forks,
+		Version: reproVersion, Seed: out.Seed, Focus: so.Focus,
 		Verdict: out.Verdict, TraceHash: hashText(out.TraceHash), Steps: out.Steps,
 		Code: ThisCode(), MaxNanos: so.MaxNanos, MaxDecisions: so.MaxDecisions,
 		Scenario: r.Scenario, ScenarioGiven: so.Scenario != nil, Tape: r.Tape,

@@ -14,8 +14,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Single describes one run: a seed, or the replay of a recorded run. If a branch of the seed fails in a hunt, the
-// run is that branch.
+// Single describes one run: a seed, or the replay of a recorded run. If one of the seed's tiny runs fails in a hunt,
+// it is that run.
 type Single struct {
 	Seed  uint64
 	Focus string
@@ -104,6 +104,7 @@ func (s *Single) Run() (*SingleOutcome, error) {
 		return nil, err
 	}
 	so := o.simOptions(s.Seed)
+	searched := &Outcome{Seed: s.Seed, Focus: so.Focus} // says which of the seed's runs to make
 	if s.Repro != nil {
 		if (s.Workload == nil && s.Repro.Workload != "") || (s.Disk == nil && s.Repro.Disk != "") || (s.Host == nil && s.Repro.Host != "") {
 			return nil, s.Repro.errForeign()
@@ -120,13 +121,13 @@ func (s *Single) Run() (*SingleOutcome, error) {
 		if err := so.Check(); err != nil {
 			return nil, err
 		}
-		so.Source = choice.NewRecording(s.Seed)
-		if s.Begin != nil {
-			scenario := begunWith(so, choice.New(s.Seed))
-			s.Begin(&scenario)
+		if o.addsTinyRuns() {
+			searched = o.search(s.Seed)
 		}
-		if o.steers() && len(begunWith(so, choice.New(s.Seed)).Reflexes) > 0 {
-			so.Forks = o.search(s.Seed).Forks
+		so = o.again(searched)
+		if s.Begin != nil {
+			scenario := begunWith(so, searched.Recording())
+			s.Begin(&scenario)
 		}
 	}
 	so.Until = s.Until
@@ -138,7 +139,7 @@ func (s *Single) Run() (*SingleOutcome, error) {
 		out.Recorded = &Recorded{TraceHash: p.TraceHash, Verdict: p.Verdict, Property: p.Property, Code: p.Code}
 	}
 	out.Loose = s.Repro != nil && !s.Repro.ScenarioGiven && so.Scenario != nil
-	out.Forks = so.Forks
+	out.tinySeed = searched.tinySeed
 	out.Command, out.Folder = s.Command, s.Folder
 	out.Stopped = r.Abandoned || (s.Until != 0 && r.Steps+1 >= s.Until)
 	if out.Repeated() {

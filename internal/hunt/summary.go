@@ -70,9 +70,9 @@ type Totals struct {
 	Steps      uint64 `json:"steps"`      // the number of events
 	Deliveries uint64 `json:"deliveries"` // the number of messages and client packets delivered
 
-	// Branches is the number of runs that branched off from the seeds' own. Steps, deliveries, simulated time,
-	// operations, faults and coverage marks include them.
-	Branches uint64 `json:"branches,omitempty"`
+	// TinyRuns is the number of runs besides the seeds' own. Steps, deliveries, simulated time, faults, exemptions and
+	// coverage marks include them.
+	TinyRuns uint64 `json:"tiny_runs,omitempty"`
 
 	Operations   uint64 `json:"operations"`         // all client operations
 	Acknowledged uint64 `json:"acknowledged"`       // those that were answered
@@ -88,7 +88,7 @@ type Totals struct {
 // add adds the counts of other seeds.
 func (t *Totals) add(u *Totals) {
 	t.Steps += u.Steps
-	t.Branches += u.Branches
+	t.TinyRuns += u.TinyRuns
 	t.Deliveries += u.Deliveries
 	t.Operations += u.Operations
 	t.Acknowledged += u.Acknowledged
@@ -128,8 +128,8 @@ func (s *Summary) add(o *Outcome) {
 		s.Reached[name]++
 	}
 	s.earlier.cpu += o.CPU
-	s.Branches += o.others.runs
-	all := branchTotals{Tally: o.others.Tally}
+	s.TinyRuns += o.others.runs
+	all := runTotals{Tally: o.others.Tally}
 	all.add(&o.Tally)
 	s.Checked.add(&all.checked)
 	s.Checked.add(&o.others.checked)
@@ -240,7 +240,7 @@ type HuntLine struct {
 	Failures int    `json:"failures"` // the number of failed seeds
 	// Failed has the failures grouped by verdict and property, with the largest group first.
 	Failed           []FailureGroup `json:"failed"`
-	SimulatedSeconds float64        `json:"simulated_seconds"` // the virtual time of all seeds and their branches
+	SimulatedSeconds float64        `json:"simulated_seconds"` // the virtual time of all runs
 	RealSeconds      float64        `json:"real_seconds"`      // wall-clock time; after a merge, the sum over all processes
 	CPUSeconds       float64        `json:"cpu_seconds"`       // CPU time; after a merge, the sum over all processes
 	TraceHash        string         `json:"trace_hash"`        // the hash of all seeds' trace hashes

@@ -100,7 +100,7 @@ func (o *Outcome) repeat(flags string) string {
 		}
 	default:
 		command = SimrunCommand() + fmt.Sprintf("run --seed %d", o.Seed)
-		if o.Focus != "" {
+		if o.Focus != "" && o.tinySeed == 0 {
 			command += " --focus " + o.Focus
 		}
 	}
@@ -350,8 +350,8 @@ func (s *Summary) simulatorRows(row func(name, format string, args ...any), cove
 	if text := s.drillsText(); text != "" {
 		row("drills", "%s", text)
 	}
-	if coverage && s.Branches > 0 {
-		row("branches", "%s from rare situations", english.Plural(int(s.Branches), "further run", ""))
+	if s.TinyRuns > 0 {
+		row("tiny runs", "%s, besides the seeds' own runs", humanize.Comma(int64(s.TinyRuns)))
 	}
 
 	reached, missing := reachedText(scenario.FaultNames[:], s.FaultHits[:])

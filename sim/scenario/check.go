@@ -58,6 +58,7 @@ func (s *Scenario) Check() error {
 		s.checkFaults(),
 		s.checkSchedule(),
 		s.checkReflexes(),
+		s.checkTiny(),
 		s.checkDecisions(),
 	)
 }

@@ -40,7 +40,11 @@ const (
 	focusSwarm
 	focusRough
 	focusJournal
+	focusTiny
 )
+
+// FocusTiny is the focus of a tiny run. It cannot be combined with other features.
+const FocusTiny = "tiny"
 
 // A Feature is something that a [Focus] can require or exclude.
 type Feature struct {
@@ -77,14 +81,15 @@ var Features = []Feature{
 	{"H", "recovery", "recovery after the faults (every run has this)", focusRecovery, nil},
 	{"F", "few", "a random subset of the faults (every run has this)", focusSwarm, nil},
 	{"N", "rough", "tiny logs, and faults at narrow windows (most seeds of a plain hunt)", focusRough, nil},
+	{"T", FocusTiny, "only replicas and their safety (half of a plain hunt); takes no other feature", focusTiny, nil},
 }
 
 // leavable holds the features that have no faults of their own and can still be excluded.
-const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm | focusRough | focusJournal
+const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm | focusRough | focusJournal | focusTiny
 
 // ParseFocus parses a list of [Features], given as comma-separated words or as capital letters: "partition,power" or
 // "PU". A leading minus excludes features: "-clock" or "PU,-KM". It returns an error for an unknown feature, for one
-// that cannot be excluded, and for one that is both required and excluded.
+// that cannot be excluded, for one that is both required and excluded, and for "tiny" with any other.
 func ParseFocus(text string) (Focus, error) {
 	f := Focus(0)
 	for _, part := range strings.Split(text, ",") {
@@ -118,8 +123,14 @@ func ParseFocus(text string) (Focus, error) {
 	if out := f >> outBits; f&out != 0 || f.faults()&out.faults() != 0 {
 		return 0, fmt.Errorf("focus %q: it both wants a feature and leaves it out", text)
 	}
+	if f.IsTiny() && f != focusTiny {
+		return 0, fmt.Errorf("focus %q: a tiny run draws its own faults, so it takes no other feature", text)
+	}
 	return f, nil
 }
+
+// IsTiny reports whether f requires the feature "tiny".
+func (f Focus) IsTiny() bool { return f.has(focusTiny) }
 
 // MayBeRough reports whether f neither requires any feature nor excludes the feature "rough". A hunt with such a focus
 // adds that feature for most of its seeds.

@@ -41,6 +41,9 @@ func (s *Scenario) String() string {
 		"\nlimits   message %d B, window %d of %d B, uncommitted %d B, page %d B, trailing %d B, chunk %d B of %d B, reads %d, snapshot every %d B",
 		l.MessageBytes, l.InflightMessages, l.InflightBytes, l.UnappliedBytes, l.ApplyBytes,
 		l.TrailingBytes, l.ChunkBytes, l.SnapshotWindowBytes, l.Reads, s.SnapshotBytes)
+	if s.Tiny {
+		return b.String() + s.tinyText()
+	}
 	p("\ndevices  disk %s, state machine %s, save %s, restore %s, drift %d ppm",
 		s.Disk, s.Applier, nanos(s.SaveNanos), nanos(s.RestoreNanos), s.DriftPPM)
 	if s.HugeBytes != 0 {

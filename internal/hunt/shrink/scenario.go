@@ -61,6 +61,9 @@ func fair(old, s *sim.Scenario) bool {
 	if s.Check() != nil || (s.Faults != 0 && s.Nemesis.EveryNanos < min(old.Nemesis.EveryNanos, s.TickNanos)) {
 		return false
 	}
+	if old.Tiny { // It has no latencies or clients, so changing its traffic would only waste attempts.
+		return reflect.DeepEqual(s.Traffic, old.Traffic)
+	}
 	before := delays(old)
 	for i, delay := range delays(s) {
 		if delay > max(before[i], 8) {
@@ -98,6 +101,8 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	leaves(reflect.ValueOf(&to).Elem(), nil, func(path []int, value reflect.Value) {
 		if field := value.Addr().Interface(); field == &to.Calm || field == &to.Reflexes {
 			return // fewer checks make no run simpler, and reflexes go one at a time
+		} else if field == &to.Tiny {
+			return // the other kind of run has other decisions
 		} else if field == &to.PersistentState && !s.best.Scenario.PersistentState {
 			return // it would reshuffle the changes, and a failure saved without this field would shrink to another run
 		} else if reflect.TypeOf(to).Field(path[0]).Name == "Host" && s.best.Scenario.Host == to.Host {

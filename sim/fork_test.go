@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
@@ -23,19 +22,5 @@ func TestFork(t *testing.T) {
 	}
 	if again := run(Options{Source: choice.Replay(branch.Tape)}); again.TraceHash != branch.TraceHash || again.Drift != nil {
 		t.Errorf("the replay is another run; drift: %v", again.Drift)
-	}
-}
-
-// Marks and abstract states are each reported once, and listening does not change the run.
-func TestSituationsAreReportedOnce(t *testing.T) {
-	var all []Situation
-	r := Run(&Options{Seed: 3, Focus: "rough", Reached: func(s Situation, _ uint64) { all = append(all, s) }})
-	slices.Sort(all)
-	marks, _ := slices.BinarySearch(all, Situation(len(r.Marks)))
-	if marks == 0 || marks == len(all) || len(slices.Compact(slices.Clone(all))) != len(all) {
-		t.Errorf("situations: %x", all)
-	}
-	if Run(&Options{Seed: 3, Focus: "rough"}).TraceHash != r.TraceHash {
-		t.Error("listening changes the run")
 	}
 }
