@@ -44,6 +44,7 @@ func (l *loop) Apply(t *replica.Task) {
 		}
 	case replica.TaskApply:
 		l.comparison.noteApply(t)
+		l.space.noteApply(t)
 	}
 	l.outputs.queueTask(t)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -127,6 +128,30 @@ func TestSnapshotIntervalAndRetention(t *testing.T) {
 		l.submit(restored, incrementN)
 		if l.get(restored, "k") != "c" {
 			t.Error("the older backup does not have the third value")
+		}
+	})
+}
+
+// The leader records the time while a key has a TTL. That changes nothing, so it must not replace the retained backups.
+func TestIdleClusterKeepsItsBackups(t *testing.T) {
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), func(c *Config) { c.SnapshotInterval, c.RetainSnapshots = time.Minute, 2 })
+		backupsAfter := func(idle time.Duration) []string {
+			time.Sleep(idle)
+			names, err := filepath.Glob(filepath.Join(l.dirOf(1), backupsName, "*"))
+			l.must(err)
+			return names
+		}
+
+		l.submit(s, kv.Command{Op: kv.OpPut, Key: []byte("ttl"), TTL: uint64(time.Hour / s.Tick())})
+		first := backupsAfter(70 * time.Second)
+		if later := backupsAfter(5 * time.Minute); len(first) != 1 || !slices.Equal(later, first) {
+			t.Errorf("without a write, the backups %v have become %v", first, later)
+		}
+
+		l.submit(s, put("k", "v"))
+		if later := backupsAfter(70 * time.Second); len(later) != 2 {
+			t.Errorf("after one more write, the backups are %v", later)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -44,6 +45,7 @@ type space struct {
 	decision   logspace.Decision // the latest
 	stateBytes uint64            // the size of the state at that time
 	grown      uint64            // the bytes of entries and of files that the log has gained since then
+	changed    core.Index        // see logspace.Input.Changed
 	latest     logspace.Snapshot
 	files      wal.Usage // as the disk goroutine has last reported it
 
@@ -77,6 +79,7 @@ func spaceSettings(id core.ReplicaID, t *Tuning, seat *serverenv.Seat, markers b
 func (s *space) begin(files wal.Usage) {
 	s.noteLatest()
 	s.files = files
+	s.changed = s.replica.Core().Status().Last.Index // a persistent state machine does not apply these entries again
 	s.policy = logspace.New(new(s.input()))
 }
 
@@ -95,6 +98,7 @@ func (s *space) input() logspace.Input {
 		Applied:      s.seen.Applied,
 		Commit:       s.seen.Commit,
 		Last:         s.seen.Last.Index,
+		Changed:      s.changed,
 		StateBytes:   s.machine.stateBytes.Load(),
 		EntryBytes:   s.replica.Core().LogBytesAfter(s.latest.Index),
 		Files:        s.files,
@@ -192,6 +196,16 @@ func (s *space) dropOlderSnapshots() {
 		s.logger.InfoContext(cause.SnapshotGivenUp.Context(), "the disk has no space to keep the snapshot that a follower is "+
 			"receiving; that follower starts again with the latest", "index", older.Index)
 		s.replica.ChunkFailed(&older, errSnapshotGivenUp)
+	}
+}
+
+// noteApply is called before a task that applies entries joins the state machine's queue.
+func (s *space) noteApply(t *replica.Task) {
+	for _, e := range slices.Backward(t.Entries) {
+		if e.Kind != core.EntryNoop {
+			s.changed = max(s.changed, e.Index)
+			return
+		}
 	}
 }
 

@@ -41,15 +41,25 @@ type acknowledger struct {
 	term    core.Term
 }
 
+// noteApplying is called with the entries that the state machine is about to apply.
+func (r *Replica) noteApplying(entries []core.Entry) {
+	for i := range entries {
+		if entries[i].Kind != core.EntryNoop {
+			r.changed.Store(uint64(entries[i].Index))
+		}
+	}
+	if reader, ok := r.world.workload.(LogReader); ok {
+		reader.Applying(r.Process.Cluster, entries)
+	}
+}
+
 // audit has the replica that starts with c audited, until end is called. By then it must be closed.
 func (r *Replica) audit(c *server.Config) (end func()) {
 	r.phases = make(chan struct{}, 1)
 	r.trail = audit.NewTrail(&observer{Replica: r})
 	r.trail.TimersPaused = &r.world.timersPaused
 	r.trail.TimeRecordsPaused = &r.world.timeRecordsPaused
-	if reader, ok := r.world.workload.(LogReader); ok {
-		r.trail.Applying = func(entries []core.Entry) { reader.Applying(r.Process.Cluster, entries) }
-	}
+	r.trail.Applying = r.noteApplying
 	serverenv.EnvOf(c).Audit = r.trail
 	r.world.locked(func() { r.world.audited = append(r.world.audited, r) })
 

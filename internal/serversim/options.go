@@ -84,8 +84,9 @@ func (c *Cluster) keepsSnapshots(ctx context.Context) error {
 	o := &c.world.Plan.Options
 	for _, p := range c.Processes() {
 		st, err := p.Server.Status(ctx)
-		if err == nil && o.SnapshotInterval > 0 && o.SnapshotInterval < recoveryBound/2 && st.Snapshot.Index+1 < st.Applied {
-			err = fmt.Errorf("it has applied entry %d, and its snapshot ends at entry %d", st.Applied, st.Snapshot.Index)
+		changed := core.Index(p.changed.Load())
+		if err == nil && o.SnapshotInterval > 0 && o.SnapshotInterval < recoveryBound/2 && st.Snapshot.Index+1 < changed {
+			err = fmt.Errorf("it has applied entry %d, and its snapshot ends at entry %d", changed, st.Snapshot.Index)
 		}
 		if err == nil && o.SnapshotDir {
 			err = p.keepsSnapshotsApart(ctx)
@@ -120,13 +121,13 @@ func (r *Replica) tuneSnapshots() {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", r, eager, err))
 	}
 	defer r.Server.Tune(usual) // it has been in effect, so it is valid
-	var applied core.Index
+	applied := core.Index(r.changed.Load())
 	w.Await(fmt.Sprint("a snapshot after a reload at ", r), func(ctx context.Context) error {
 		if !r.Alive() || r.Server.Err() != nil {
 			return nil
 		}
 		st, err := r.Server.Status(ctx)
-		if applied = cmp.Or(applied, st.Applied); err == nil && st.Snapshot.Index+1 < applied {
+		if err == nil && st.Snapshot.Index+1 < applied {
 			err = fmt.Errorf("it had applied entry %d, and its snapshot ends at entry %d", applied, st.Snapshot.Index)
 		}
 		return err

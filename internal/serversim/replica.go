@@ -37,6 +37,8 @@ type Replica struct {
 
 	reconfigured atomic.Int64 // the world's time of its latest membership change, or zero
 
+	changed atomic.Uint64 // the index of the last entry that it has applied, other than a no-op
+
 	met []core.ReplicaID // see Node.hasMet; the world's lock guards it
 }
 

@@ -65,6 +65,8 @@ type Input struct {
 	Latest Snapshot
 	// Last is the index of the log's last entry.
 	Applied, Commit, Last core.Index
+	// Changed is the last entry that may have changed the state or the members. Later ones are no-ops.
+	Changed core.Index
 	// StateBytes is the state machine's own estimate of its size, or zero.
 	StateBytes uint64
 	// EntryBytes is the size of the entries after the latest snapshot, in memory or not.

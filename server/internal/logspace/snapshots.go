@@ -86,7 +86,9 @@ func (p *Policy) decideSnapshot(in *Input, d *Decision, r room) {
 
 	age := in.Now - p.history.snapshotAt
 	idle := p.isIdle(in)
-	convenient := idle || (in.Interval > 0 && age >= in.Interval) || (in.DataIsUnused && age >= dataKeptFor)
+	// An idle leader appends no-ops to record the time. Snapshots of those would push the retained backups out.
+	periodic := in.Interval > 0 && age >= in.Interval && in.Changed > in.Latest.Index
+	convenient := idle || periodic || (in.DataIsUnused && age >= dataKeptFor)
 
 	d.Snapshot = large || (convenient && !in.SendsBoth)
 	d.FitsAgain = r.fits && p.history.lacked
