@@ -25,6 +25,9 @@ import (
 // A replica that has forgotten something restarts only when its earlier votes and acknowledgements no longer matter,
 // which check.Checker.MayForget decides, and no message from or to it is in flight. From then on it looks like a
 // replica that has merely been slow.
+//
+// Only a leader that remembers the victim's acknowledgements can notice the loss, and a victim that waits for a safe restart
+// usually waits for the next leader. So most losses do the waiting first: they strike when the victim can restart at once.
 
 // noticedWithin is the number of consecutive election timeouts in which a leader that can reach the victim must notice
 // the loss.
@@ -48,6 +51,7 @@ type diskLoss struct {
 	st       choice.Stream
 	kind     scenario.FaultKind
 	stage    lossStage
+	swift    bool // the loss waits until the victim can restart at once
 	victim   int
 	backup   *vfs.Mem
 	before   replica.Durable // what the victim's disk held before the loss
@@ -88,6 +92,7 @@ func (l *diskLoss) begin() {
 		return
 	}
 	l.kind, l.stage = kinds[c-1], lossToCome
+	l.swift = l.kind != scenario.FaultDiskDamaged && w.source.Chance(w.stream("loss/swift", 0, 0), 3, 4)
 	l.later(w.scenario.FaultNanos / 64 * uint64(1+w.source.Choose(l.st, 32)))
 }
 
@@ -103,6 +108,9 @@ func (l *diskLoss) handle(event) {
 	switch l.stage {
 	case lossToCome:
 		set := w.electorate()
+		if leader := w.leader(); l.swift && leader >= 0 && set != 1<<leader {
+			set &^= 1 << leader // a leader cannot restart before its term is over
+		}
 		l.victim = nth(set, w.source.Choose(l.st, bits.OnesCount64(set)))
 		if h := &w.hosts[l.victim]; h.replica != nil {
 			l.backup = h.disk.log.Files.Durable()
@@ -114,7 +122,14 @@ func (l *diskLoss) handle(event) {
 		}
 		l.later(timeout * uint64(1+w.source.Choose(l.st, ageMax)))
 	case lossToStrike:
+		if l.swift && !l.mayRestart(w.hosts[l.victim].disk.memory.Durable()) {
+			l.later(heartbeatNanos(w.scenario))
+			return
+		}
 		l.strike()
+		if l.swift && l.stage == lossToStart {
+			l.start()
+		}
 		l.later(timeout)
 	case lossToStart:
 		l.start()
@@ -187,11 +202,16 @@ func (l *diskLoss) sawEvent(h *host, e core.Event) {
 	}
 }
 
+// mayRestart reports whether the victim could now start safely on a disk that has lost the contents before.
+func (l *diskLoss) mayRestart(before replica.Durable) bool {
+	return !l.w.network.Clogged() && l.w.checker.MayForget(l.victim, &before)
+}
+
 // start wipes or rolls back the disk and restarts the victim, if that is safe.
 func (l *diskLoss) start() {
 	w := l.w
 	h := &w.hosts[l.victim]
-	if w.network.Clogged() || !w.checker.MayForget(l.victim, &l.before) {
+	if !l.mayRestart(l.before) {
 		return
 	}
 	backup := l.backup

@@ -24,7 +24,7 @@ func (c *Checker) forget(i int, memberless bool) {
 	}
 }
 
-// MayForget reports whether replica i, which is down, may start on a disk that has lost data; before is what the disk
+// MayForget reports whether replica i may now start on a disk that has lost data; before is what the disk
 // held. Such a replica may vote twice in a term, follow a leader that it had left, or elect one that lacks entries that
 // were committed with its help. So none of its earlier votes and acknowledgements may still matter:
 //
