@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 )
 
 // This file is the only place that handles a core.Ready. It follows the order of the fields, except that proposals are
@@ -435,7 +436,7 @@ type heldMessage struct {
 // because the Ready that contains it is reused. A held message has no entries: only a leader
 // sends those, and its term is durable.
 func (r *Replica) hold(m *core.Message) {
-	if r.held.len() == heldMax {
+	if r.held.len() == threshold.Count(r.shift, heldMax) {
 		return // lost, as on any network
 	}
 	h := r.held.push()
@@ -460,7 +461,7 @@ func (r *Replica) putWrite(w *Write) {
 	}
 	clear(w.Entries)
 	clear(w.Released)
-	entries, released, chunkData := w.Entries[:0], w.Released[:0], keepArena(w.chunkData)
+	entries, released, chunkData := w.Entries[:0], w.Released[:0], keepArena(w.chunkData, r.shift)
 	*w = Write{} // a composite literal with fields would be built in a temporary and copied
 	w.Entries, w.Released, w.chunkData = entries, released, chunkData
 	r.freeWrites = append(r.freeWrites, w)
@@ -475,6 +476,7 @@ func (r *Replica) takeTask(kind TaskKind) *Task {
 		t = &Task{}
 	}
 	t.Kind = kind
+	t.shift = r.shift
 	t.storage, t.fatalErr, t.persistence = r.storage, &r.fatalErr, &r.persistence
 	return t
 }

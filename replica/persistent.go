@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 )
 
 // Persistent is a StateMachine that keeps its state on its own disk, such as a database. It resumes from there after a
@@ -149,7 +150,7 @@ const batchEntriesMax = 128
 
 // commitBefore ends a batch before the entry at position i of a TaskApply, if the batch is full.
 func (t *Task) commitBefore(sm StateMachine, i int) error {
-	if !t.persistence.on || i == t.skipped || (i-t.skipped)%batchEntriesMax != 0 {
+	if !t.persistence.on || i == t.skipped || (i-t.skipped)%threshold.Count(t.shift, batchEntriesMax) != 0 {
 		return nil
 	}
 	if err := Failure(sm); err != nil {

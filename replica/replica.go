@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 )
 
 // Options holds the settings of a replica that are not in core.Config.
@@ -54,6 +55,7 @@ type Replica struct {
 	host    Host
 	options Options
 	limits  core.Limits
+	shift   threshold.Shift // zero except in the simulator
 	// electionTicks is the minimum election timeout.
 	electionTicks uint32
 	patience      uint32
@@ -150,6 +152,9 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 		handed:         c.Status().Applied,
 		dropped:        opened.Dropped,
 		droppedEntries: opened.DroppedEntries,
+	}
+	if s, ok := storage.(threshold.Source); ok {
+		r.shift = s.ThresholdShift()
 	}
 	if err := r.resume(cfg.Cluster, &opened.State); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -52,6 +53,10 @@ func (h *host) outermost() replica.Host {
 		next = chunkReader{next, h}
 	}
 	return recordPauser{next, h.w}
+}
+
+func (h *host) thresholdShift() threshold.Shift {
+	return threshold.Shift(h.w.scenario.Host.ThresholdShift)
 }
 
 // reportRead reports the result of one of the host's reads. It returns false if there is none.

@@ -19,6 +19,7 @@ type tracedMachine struct {
 	restored  int32
 	task      *replica.Task // the task in progress, or nil
 	at        int           // the position in task.Entries of the next entry to apply
+	reached   core.Index    // the last entry that the state machine was given, in this task or before it
 	timer     machineTimer
 	snapshots int   // counts the snapshots that have not been closed
 	failing   bool  // the next apply or query task will fail
@@ -101,6 +102,7 @@ func (h *host) runTask() {
 	t := h.work.tasks[0]
 	h.work.tasks = slices.Delete(h.work.tasks, 0, 1)
 	h.machine.task, h.machine.at = t, 0
+	h.machine.reached = h.machine.applied.Index
 	kind := t.Kind
 	fails := h.machine.failing && (kind == replica.TaskApply || kind == replica.TaskQuery)
 	if fails {

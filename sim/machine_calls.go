@@ -26,6 +26,7 @@ func (m *tracedMachine) calling(method string) {
 
 // applying announces that e is about to be applied.
 func (m *tracedMachine) applying(e *core.Entry) {
+	m.reached = e.Index
 	if f := m.h.w.options.OnCall; f != nil {
 		f(Call{Replica: m.h.index, Method: "Apply", Entry: *e})
 	}

@@ -16,7 +16,7 @@ import (
 
 // PropertyDurableState is checked for a replica.Persistent state machine.
 var PropertyDurableState = check.Property{Name: "Durable State",
-	Meaning: "After a crash, a persistent state machine opens at a Commit that is not older than its last Sync."}
+	Meaning: "Each Commit of a persistent state machine names the entry that it has reached, and after a crash it opens at one that is not older than its last Sync."}
 
 // A machineDisk is the disk of a replica.Persistent state machine, with a record of what the disk may hold.
 type machineDisk struct {
@@ -111,11 +111,30 @@ func (m *tracedMachine) Applied() (index, term uint64, ok bool) {
 func (m *tracedMachine) Commit(index, term uint64) error {
 	d := m.h.machineDisk
 	at := core.EntryID{Index: core.Index(index), Term: core.Term(term)}
+	m.checkCommit(at)
 	if d.anchors == nil {
 		d.anchors = map[core.EntryID]replica.Anchor{}
 	}
 	d.commits, d.anchors[at] = append(d.commits, at), d.anchor
 	return m.machine.(replica.Persistent).Commit(index, term)
+}
+
+// checkCommit checks that a Commit in a TaskApply names an entry of that task, and follows exactly the commands up to there.
+// Otherwise a state machine that opens at that Commit would skip a command, or apply one twice.
+func (m *tracedMachine) checkCommit(at core.EntryID) {
+	if m.task == nil || m.task.Kind != replica.TaskApply {
+		return
+	}
+
+	reached := max(m.reached, m.h.replica.Ahead())
+	inTask := slices.ContainsFunc(m.task.Entries, func(e core.Entry) bool { return e.EntryID == at })
+	skipsCommand := slices.ContainsFunc(m.task.Entries, func(e core.Entry) bool {
+		return e.Kind == core.EntryCommand && reached < e.Index && e.Index <= at.Index
+	})
+	if !inTask || skipsCommand || at.Index < reached {
+		m.h.w.failAt(Safety, m.h.index, PropertyDurableState,
+			fmt.Sprintf("Commit names the entry %v, but the state machine has the commands up to index %d", at, reached))
+	}
 }
 
 // SetAnchor implements replica.Anchored.

@@ -5,6 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 )
 
 // A replica that campaigns late, miscounts ballots or leaves a request unanswered only delays an election, and another
@@ -29,8 +30,11 @@ type tally struct {
 	yes, no uint64
 }
 
-// heldSafely is how many responses can wait for the disk before a replica may drop some.
-const heldSafely = 256
+// mayHaveDroppedResponses reports whether so many responses may have waited for the disk that the replica has dropped some.
+func (mon *replicaMonitor) mayHaveDroppedResponses() bool {
+	const heldSafely = 256
+	return mon.elections.heldAtMost >= threshold.Count(mon.thresholdShift(), heldSafely)
+}
 
 // won reports whether the replica self has a quorum of c.
 func (t *tally) won(c *core.Configuration, self core.ReplicaID) bool {
@@ -178,7 +182,7 @@ func (mon *replicaMonitor) checkElectionTurn(now role) {
 	}
 	switch {
 	case e.unanswered == 0:
-	case e.heldAtMost >= heldSafely:
+	case mon.mayHaveDroppedResponses():
 		mon.w.excuse(exempt.ManyHeldResponses) // the replica may have dropped the response
 	default:
 		mon.fail(propertyElectionProgress, "all its writes are durable, but it has not answered the vote request of %s",

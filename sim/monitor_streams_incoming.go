@@ -124,7 +124,7 @@ func (mon *replicaMonitor) checkChunksAnswered() {
 	if len(in.owed) == 0 || !mon.diskIdle() {
 		return
 	}
-	if mon.elections.heldAtMost >= heldSafely {
+	if mon.mayHaveDroppedResponses() {
 		mon.w.excuse(exempt.ManyHeldResponses) // the replica may have dropped the response
 	} else {
 		o := &in.owed[0]

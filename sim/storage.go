@@ -63,6 +63,7 @@ func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	t := &shadowedStorage{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
 	if w.options.Disk == nil {
 		t.log = simdisk.New(h.index, founding, w.scenario.SegmentBytes, w.scenario.BigBlocks)
+		t.log.Shift = h.thresholdShift()
 		t.disk = t.log
 		if o := &w.scenario.Host; o.LogBackground || o.LogLock || o.DefersRemoval {
 			t.log.Threads = simdisk.Threads{Background: o.LogBackground, Lock: o.LogLock, DefersRemoval: o.DefersRemoval}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -99,8 +100,9 @@ func (l *Log) applyWrite(w *replica.Write, newSnapshot *stored) error {
 
 	// l.image is the log in memory. The entries will be in the next frame, which is where a fetch has to look for them.
 	l.image.index.at = location{l.next.segment, l.offset}
+	l.image.index.shift = l.shift
 	l.image.apply(w, newSnapshot)
-	if len(l.content) >= gatherMax {
+	if len(l.content) >= threshold.Bytes(l.shift, gatherMax) {
 		if err := l.writeBuffered(); err != nil {
 			return err
 		}
@@ -150,7 +152,7 @@ func (l *Log) writeFrame(content []byte) error {
 	}
 	l.offset += int64(len(l.frameBuffer))
 	l.written += int64(len(l.frameBuffer))
-	l.frameBuffer = keepSmall(l.frameBuffer)
+	l.frameBuffer = l.keepSmall(l.frameBuffer)
 
 	// appendFrame has set header.check, this header's checksum. The next header repeats it, so that a frame from before a
 	// crash cannot continue newer ones.
@@ -160,8 +162,8 @@ func (l *Log) writeFrame(content []byte) error {
 }
 
 // keepSmall returns b, empty, unless it is so large that its memory should not be kept.
-func keepSmall(b []byte) []byte {
-	if cap(b) > 4*gatherMax {
+func (l *Log) keepSmall(b []byte) []byte {
+	if cap(b) > 4*threshold.Bytes(l.shift, gatherMax) {
 		return nil
 	}
 	return b[:0]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -25,9 +26,10 @@ type location struct {
 // on, within one segment. Wherever the log was truncated or reset there is a landmark, so no later frame replaces them.
 type frameIndex struct {
 	landmarks []landmark
-	last      core.Index // of the entries that were last noted
-	continues bool       // the log has not been reset since
-	at        location   // of the frame that is being read or built
+	last      core.Index      // of the entries that were last noted
+	continues bool            // the log has not been reset since
+	at        location        // of the frame that is being read or built
+	shift     threshold.Shift // that of the Log, from its first append on
 }
 
 type landmark struct {
@@ -43,7 +45,7 @@ func (x *frameIndex) note(before position, n int) {
 	continues := x.continues && before.Index == x.last
 	x.last, x.continues = before.Index+core.Index(n), true
 	if k := len(x.landmarks) - 1; continues && k >= 0 {
-		if m := &x.landmarks[k]; m.segment == x.at.segment && x.at.offset-m.offset < landmarkBytes {
+		if m := &x.landmarks[k]; m.segment == x.at.segment && x.at.offset-m.offset < threshold.Bytes[int64](x.shift, landmarkBytes) {
 			return
 		}
 	}
@@ -84,10 +86,11 @@ func (l *Log) PrepareFetch(f *replica.Fetch) (read func()) {
 		budget:   2 * int64(min(f.BytesMax, 1<<40)),
 	}
 	landmarks := l.image.index.landmarks[k:]
-	landmarks = slices.Clone(landmarks[:min(len(landmarks), fetchLandmarksMax+1)])
+	landmarksMax := threshold.Count(l.shift, fetchLandmarksMax)
+	landmarks = slices.Clone(landmarks[:min(len(landmarks), landmarksMax+1)])
 
 	return func() {
-		err := r.read(landmarks)
+		err := r.read(landmarks, landmarksMax)
 		defer l.guard()()
 		if len(f.Entries) == 0 && landmarks[0].segment >= l.shared.keptFrom { // otherwise the file may have been recycled
 			f.Err = err
@@ -109,8 +112,8 @@ type fetcher struct {
 	budget int64 // bytes of frames
 }
 
-func (r *fetcher) read(landmarks []landmark) error {
-	for k := 0; k < min(len(landmarks), fetchLandmarksMax) && !r.done(); k++ {
+func (r *fetcher) read(landmarks []landmark, landmarksMax int) error {
+	for k := 0; k < min(len(landmarks), landmarksMax) && !r.done(); k++ {
 		last := r.Last
 		if k+1 < len(landmarks) {
 			last = min(last, landmarks[k+1].before.Index)

@@ -1,5 +1,7 @@
 package wal
 
+import "github.com/seaworthy-raft/seaworthy/internal/threshold"
+
 // A log with a journal is one of many on its host, and most of those are small or idle. With segments of 16 MiB, a thousand
 // empty logs would take 16 GiB. Such a log therefore begins with a small segment, and keeps little more disk space and memory
 // in advance than its share: a number of bytes that the journal allows each log. None of this affects what is durable.
@@ -26,7 +28,7 @@ func (l *Log) usualSegmentBytes() int64 {
 	}
 
 	grown := min(segmentGrowth*l.size, l.journal.ShareBytes())
-	return min(l.options.SegmentBytes, max(grown, firstSegmentBytes))
+	return min(l.options.SegmentBytes, max(grown, threshold.Bytes[int64](l.shift, firstSegmentBytes)))
 }
 
 // isLean reports whether the log's share is below leanBytes. Any goroutine may call it.

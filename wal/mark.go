@@ -53,7 +53,7 @@ const (
 
 // durableMarks is what a log needs to write its marks. Only the log's owner uses it.
 type durableMarks struct {
-	everyBytes int64 // markEvery, except in tests
+	everyBytes int64 // markEvery, except in tests and in the simulator
 
 	// offset is where the current segment ended at the latest synced mark that the owner knows to be complete. Each new segment
 	// begins with a synced mark (dropCompacted), so maybeMark never sees an offset in an earlier one.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -59,7 +60,8 @@ func (l *Log) advancePreallocation(idle bool) {
 	if s.piece != nil || s.filled >= min(due, s.size) {
 		return
 	}
-	p := &piece{end: min((due/sparePieceBytes+1)*sparePieceBytes, s.size)}
+	pieceBytes := threshold.Bytes[int64](l.shift, sparePieceBytes)
+	p := &piece{end: min((due/pieceBytes+1)*pieceBytes, s.size)}
 	if due == l.size {
 		p.end = s.size
 	}

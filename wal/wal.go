@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/snapio/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -83,6 +84,7 @@ type Log struct {
 	block    int                // the unit that the disk may corrupt at once, in bytes
 	founding core.Configuration // see Founding
 	journal  logtail.Journal    // shares fsyncs with other logs, or is nil
+	shift    threshold.Shift    // zero except in the simulator
 
 	// Options.Lock guards shared.
 	shared sharedFiles
@@ -174,6 +176,10 @@ func New(dir vfs.Dir, o Options) *Log {
 	if d, ok := dir.(logtail.Dir); ok {
 		l.dir = d.Dir
 		l.journal = d.Journal
+	}
+	if s, ok := l.dir.(threshold.Source); ok {
+		l.shift = s.ThresholdShift()
+		l.marks.everyBytes = threshold.Bytes(l.shift, l.marks.everyBytes)
 	}
 	return l
 }

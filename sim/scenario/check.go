@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
@@ -87,6 +88,7 @@ func (s *Scenario) checkCluster() error {
 		within("batch_nanos", s.BatchNanos, 0, delayMax),
 		within("save_nanos", s.SaveNanos, 0, delayMax),
 		within("restore_nanos", s.RestoreNanos, 0, delayMax),
+		within("host.threshold_shift", s.Host.ThresholdShift, 0, threshold.ShiftMax),
 		within("segment_bytes", s.SegmentBytes, 0, 1<<24),
 		within("huge_bytes", s.HugeBytes, 0, hugeBytesMax),
 		within("slow_disk.replica", s.SlowDisk.Replica, 0, s.Replicas),

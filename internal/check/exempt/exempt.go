@@ -135,7 +135,7 @@ var table = [Count]struct{ name, undetected string }{
 	TermNotDurable: {"term-not-durable",
 		"A stale leader that is never answered by a replica whose term was not yet durable."},
 	ManyHeldResponses: {"many-held-responses",
-		"A vote request or a chunk that stays unanswered behind hundreds of responses that wait for the disk."},
+		"A vote request or a chunk that stays unanswered behind a quarter of the responses that may wait for the disk."},
 	TargetInLaterTerm: {"target-in-later-term",
 		"A TimeoutNow for a target that lacks entries, if that is in a later term."},
 	TargetLostEntries: {"target-lost-entries",

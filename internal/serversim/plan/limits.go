@@ -40,7 +40,7 @@ var Limits = []Limit{
 	{Name: "wal.fetchLandmarksMax", Min: 1},
 	{Name: "wal.firstSegmentBytes", Min: 4 << 10, Type: "int64"},
 	{Name: "wal.gatherMax", Min: 256},
-	{Name: "wal.landmarkBytes", Min: 1 << 10},
+	{Name: "wal.landmarkBytes", Min: 1 << 10, Type: "int64"},
 	{Name: "wal.sparePieceBytes", Min: 4 << 10, Type: "int64"},
 	{Name: "wal.verifyLoadBytes", Min: 256, Type: "uint64"},
 

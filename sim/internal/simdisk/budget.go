@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -55,6 +56,18 @@ const (
 
 // logBlocks is the overhead of a sync in blocks: the frame's header, its parity, and the rest of the last block.
 const logBlocks = 3
+
+// stretchBytes is how much the log buffers, and how much it writes between two synced marks.
+const stretchBytes = 1 << 20
+
+// growingSegments returns how many segments may be smaller than Options.SegmentBytes. With a journal and lowered
+// thresholds, they grow by a factor of four from one block to at most 64 KiB.
+func (d *Disk) growingSegments() int64 {
+	if d.journaled && d.Shift != 0 {
+		return 4
+	}
+	return 0
+}
 
 // Begin starts counting for a process that has just opened log on disk d, and found this state.
 func (f *IOBudget) Begin(d *Disk, l *wal.Log, found *core.State) {
@@ -120,7 +133,11 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 	f.bytes += logBlocks * uint64(block)
 	// Any two consecutive segments together hold more bytes than fit into one.
 	segments := (written - f.began) * 2 / segment
-	if done, allowed := d.Files.Work-f.before, slackWork+f.allowed+uint64(segments)*segmentWork; done > allowed {
+	segments += d.growingSegments()
+	// A full buffer is written before the Sync, and a long stretch of log is recorded in the state.
+	stretches := (written - f.began) * 2 / threshold.Bytes[int64](d.Shift, stretchBytes)
+	allowed := slackWork + f.allowed + uint64(segments)*segmentWork + uint64(stretches)*stateWork
+	if done := d.Files.Work - f.before; done > allowed {
 		return fmt.Errorf(
 			"since it was opened, the log has written to its files, or synced them, %d times; want at most %d",
 			done, allowed), nil
@@ -155,7 +172,7 @@ func (f *IOBudget) CheckTrimmed(d *Disk, log *wal.Log) error {
 	}
 
 	needed := log.Written() - f.marks[0].written
-	if most := int(2*needed/d.Options.SegmentBytes) + 2; segments > most {
+	if most := int(2*needed/d.Options.SegmentBytes+d.growingSegments()) + 2; segments > most {
 		return fmt.Errorf("after Trim, the log has %d segments for at most %d bytes; want at most %d: %s",
 			segments, needed, most, strings.Join(names, " "))
 	}
@@ -238,7 +255,7 @@ func (f *IOBudget) checkNames(d *Disk, kept int) error {
 		}
 	}
 	what := ""
-	most := 2 * (int(2*f.most/d.Options.SegmentBytes) + 2)
+	most := 2 * (int(2*f.most/d.Options.SegmentBytes+d.growingSegments()) + 2)
 	switch {
 	case other != "":
 		what = "it has left the file " + other

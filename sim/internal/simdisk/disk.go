@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -14,6 +15,7 @@ type Disk struct {
 	Files   *vfs.Mem
 	Options wal.Options
 	Threads Threads
+	Shift   threshold.Shift // lowers the thresholds of the log
 	// Ready, if not nil, is what a process that starts now would find. Anything that changes the files must set it to
 	// nil.
 	Ready *opened
@@ -25,6 +27,15 @@ type Disk struct {
 	tasks   []*task
 	removed uint64 // wal.Usage.Discarded at the last RemoveObsolete
 }
+
+// logDir is the directory that a Disk gives to its log.
+type logDir struct {
+	*vfs.Mem
+	shift threshold.Shift
+}
+
+// ThresholdShift implements threshold.Source.
+func (d logDir) ThresholdShift() threshold.Shift { return d.shift }
 
 // opened is the result of opening a storage, with its files.
 type opened struct {

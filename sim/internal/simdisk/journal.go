@@ -47,7 +47,7 @@ func removeJournal(files *vfs.Mem) {
 // newLog returns an unopened log on files.
 func (d *Disk) newLog(files *vfs.Mem) *wal.Log {
 	if !d.journaled {
-		return wal.New(files, d.optionsOn(files))
+		return wal.New(logDir{files, d.Shift}, d.optionsOn(files))
 	}
 	segment, block := d.Options.SegmentBytes, int64(d.Options.BlockBytes)
 	o := tailstore.Options{TailBytes: int(segment / 4), TableBytes: int(segment/4 + segment/16), CompactBytes: max(segment, 16*block),
@@ -55,7 +55,7 @@ func (d *Disk) newLog(files *vfs.Mem) *wal.Log {
 	d.starts++
 	binary.LittleEndian.PutUint64(o.Log.Life[:], d.starts)
 	j := &journal{Inline: tailstore.Inline{Dir: journalDir{files}, Options: o}, files: files}
-	return wal.New(logtail.Dir{Dir: files, Journal: j}, d.optionsOn(files))
+	return wal.New(logtail.Dir{Dir: logDir{files, d.Shift}, Journal: j}, d.optionsOn(files))
 }
 
 // A journal also stores the tails of an imaginary second log, and sometimes declines a tail, as a host's does.

@@ -18,7 +18,7 @@ import (
 type exemption struct{ why, fields string }
 
 var exemptions = []exemption{
-	{"they belong to the process", "Replica.storage Replica.host Replica.options Config.Boot"},
+	{"they belong to the process", "Replica.storage Replica.host Replica.options Replica.shift Config.Boot"},
 	{"they are memory that awaits its reuse", `Replica.in Replica.out Replica.chunk Replica.answer Replica.freeWrites
 		Replica.freeTasks ring.items ring.head reads.slots reads.free`},
 	{"they count from the start", `Replica.submitted Replica.completed reads.ticks Raft.ticks Raft.readCounter Raft.voteRounds
