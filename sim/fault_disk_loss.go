@@ -27,7 +27,8 @@ import (
 // replica that has merely been slow.
 //
 // Only a leader that remembers the victim's acknowledgements can notice the loss, and a victim that waits for a safe restart
-// usually waits for the next leader. So most losses do the waiting first: they strike when the victim can restart at once.
+// usually waits for the next leader. So with Scenario.SwiftLoss the loss does the waiting, and strikes when the victim can
+// restart at once.
 
 // noticedWithin is the number of consecutive election timeouts in which a leader that can reach the victim must notice
 // the loss.
@@ -92,7 +93,7 @@ func (l *diskLoss) begin() {
 		return
 	}
 	l.kind, l.stage = kinds[c-1], lossToCome
-	l.swift = l.kind != scenario.FaultDiskDamaged && w.source.Chance(w.stream("loss/swift", 0, 0), 3, 4)
+	l.swift = l.kind != scenario.FaultDiskDamaged && w.scenario.SwiftLoss
 	l.later(w.scenario.FaultNanos / 64 * uint64(1+w.source.Choose(l.st, 32)))
 }
 

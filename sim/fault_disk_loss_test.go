@@ -32,7 +32,7 @@ func TestLossThatLooksLikeDamage(t *testing.T) {
 	}
 }
 
-// Only the leader that knew a replica's log can notice that it is gone, so most wipes must meet that leader.
+// Only the leader that knew a replica's log can notice that it is gone, so most swift wipes must meet that leader.
 func TestWipedDiskIsUsuallyNoticed(t *testing.T) {
 	wiped, noticed := 0, 0
 	for seed := uint64(1); wiped < 8; seed++ {
@@ -42,6 +42,7 @@ func TestWipedDiskIsUsuallyNoticed(t *testing.T) {
 		s := scenario.Bench()
 		s.Replicas, s.FaultNanos, s.Traffic.RatePerSecond = 5, 200*electionNanos(&s), 5
 		s.Faults = scenario.FaultSet(0).With(scenario.FaultDiskWiped, scenario.FaultIsolate)
+		s.SwiftLoss = true
 		r := Run(&Options{Seed: seed, Scenario: &s})
 		if r.Failure != nil {
 			t.Fatalf("seed %d: %s", seed, r.Failure.Detail)

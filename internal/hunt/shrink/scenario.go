@@ -105,6 +105,8 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 			return // the other kind of run has other decisions
 		} else if field == &to.PersistentState && !s.best.Scenario.PersistentState {
 			return // it would reshuffle the changes, and a failure saved without this field would shrink to another run
+		} else if field == &to.SwiftLoss && !s.best.Scenario.SwiftLoss {
+			return // likewise
 		} else if reflect.TypeOf(to).Field(path[0]).Name == "Host" && s.best.Scenario.Host == to.Host {
 			return // likewise
 		}
