@@ -149,7 +149,7 @@ type run struct {
 	contestants []contestant
 	setups      []setup
 	results     map[cell][]figures // by round; the zero value if a round has no result
-	complaints  []string
+	complaints  []complaint
 }
 
 // cell identifies the results of a contestant under a load.
@@ -221,7 +221,7 @@ func (r *run) all(ctx context.Context) error {
 				if ctx.Err() != nil {
 					return errors.New("interrupted")
 				} else if err != nil {
-					r.complain("%s, %s, round %d: %v", c.name, s.title(s.Loads[0]), round+1, err)
+					r.complain(complaint{cell: cell{s.title(s.Loads[0]), c.name}, round: round, problem: err.Error()})
 					continue
 				}
 				for i, f := range all {
@@ -234,11 +234,11 @@ func (r *run) all(ctx context.Context) error {
 					}
 					r.results[k][round] = f
 					if f.Errors > 0 {
-						r.complain("%s, %s, round %d: %d errors, such as: %s", c.name, k.title, round+1, f.Errors, f.Err)
+						r.complain(complaint{cell: k, round: round, errors: f.Errors, problem: f.Err})
 					}
 					if span := s.span(s.Loads[i]); c.name != bare.name && !span.holdsFor(f) {
-						r.complain("%s, %s, round %d: each replica should take %s snapshots, but they took %s",
-							c.name, k.title, round+1, span, f.snapshots())
+						problem := fmt.Sprintf("each replica should take %s snapshots, but they took %s", span, f.snapshots())
+						r.complain(complaint{cell: k, round: round, problem: problem})
 					}
 				}
 			}
@@ -248,8 +248,24 @@ func (r *run) all(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) complain(format string, arguments ...any) {
-	r.complaints = append(r.complaints, fmt.Sprintf(format, arguments...))
+// A complaint is a problem that a contestant has had under a load, in one round.
+type complaint struct {
+	cell
+	round   int // from 0
+	errors  int // how many requests have failed, if problem is the error of one of them
+	problem string
+}
+
+func (c complaint) String() string {
+	place := fmt.Sprintf("%s, %s, round %d", c.name, c.title, c.round+1)
+	if c.errors > 0 {
+		return fmt.Sprintf("%s: %d errors, such as: %s", place, c.errors, c.problem)
+	}
+	return place + ": " + c.problem
+}
+
+func (r *run) complain(c complaint) {
+	r.complaints = append(r.complaints, c)
 }
 
 // measured returns the rounds that have a result.

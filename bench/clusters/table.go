@@ -39,6 +39,15 @@ func (r *run) details(contestants ...contestant) report.Table {
 	return all
 }
 
+// ownDetails returns all figures of seaworthy, without the column that names the cluster.
+func (r *run) ownDetails() report.Table {
+	table := r.details(seaworthy)
+	for i, row := range table {
+		table[i] = slices.Delete(row, 1, 2)
+	}
+	return table
+}
+
 // summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
 // column. It compares latencies only where the libraries do the same work: at equal rates, and for a lone client.
 func (r *run) summary() report.Table {
@@ -193,7 +202,7 @@ func (r *run) page(now time.Time) string {
 	fmt.Fprintf(&b, `# Cluster throughput and latency, compared
 
 Each cluster has three replicas. All were measured in rotation, in one run of %[1]smake -C bench clusters%[1]s on %[2]s:
-%[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s. [Another page](clusters-ratios.md) has the ratios.
+%[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s.
 The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d -loads '%[10]s'%[1]s.
 
 `, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version(),
@@ -238,16 +247,28 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d -loads '%[10
 
 ## Results
 
-These are seaworthy's figures. The ratios compare them with those of the other clusters, which the run prints in full.
+These are seaworthy's figures. The [ratios](clusters-ratios.md) compare them with those of the other clusters, which the run prints in full.
 
 %s`, "´", "`"), electionTimeout, heartbeatInterval, arrivalInterval, report.Thousands(smallCommands.Keys),
 		report.Thousands(largeCommands.Keys), report.Thousands(smallCommands.snapshotEntries()),
 		largeCommands.SnapshotBytes>>20, hugeState.SnapshotBytes>>20, snapshotsMin,
-		settleTime, r.length, warmTime, r.rounds, operationTime, r.details(seaworthy).Markdown(2))
+		settleTime, r.length, warmTime, r.rounds, operationTime, r.ownDetails().Markdown(1))
 	if len(r.complaints) > 0 {
-		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.complaints, "\n- "))
+		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.distinctComplaints(), "\n- "))
 	}
 	return b.String()
+}
+
+// distinctComplaints lists each problem of a cluster under a load once, however many rounds have had it.
+func (r *run) distinctComplaints() []string {
+	var lines []string
+	for _, c := range r.complaints {
+		line := fmt.Sprintf("%s, %s: %s", c.name, c.title, c.problem)
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 // versions names those modules as this program was built with them.
