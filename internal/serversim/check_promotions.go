@@ -18,9 +18,8 @@ type member struct {
 	id      core.ReplicaID
 }
 
-// restoreTimeMax bounds the time that is added to a learner's restore. It is several election timeouts, in which the
-// learner's log catches up.
-const restoreTimeMax = 1500 * time.Millisecond
+// restoreTimeouts bounds the election timeouts that are added to a learner's restore. Its log catches up meanwhile.
+const restoreTimeouts = 5
 
 // Restoring delays the restores of replicas that are not voters. Simulated states are so small that they would take no time.
 func (o *observer) Restoring() {
@@ -31,7 +30,7 @@ func (o *observer) Restoring() {
 	}
 
 	w.locked(func() { n.stuck++ })
-	time.AfterFunc(time.Duration(w.IntN(int(restoreTimeMax))), func() { w.locked(func() { n.stuck-- }) })
+	time.AfterFunc(time.Duration(w.IntN(int(restoreTimeouts*w.Plan.ElectionTimeout()))), func() { w.locked(func() { n.stuck-- }) })
 	o.Process.AwaitApply()
 }
 

@@ -102,7 +102,7 @@ func (r *Replica) servesClients(ctx context.Context) string {
 func (c *Cluster) duringQuarantine(n *Node, s *Step, damaged bool) {
 	w, healthy := c.world, c.others(n)[0]
 	if w.IntN(4) != 0 { // the error reaches the disk
-		w.attempt(n, takeSnapshot)
+		n.attempt((*Replica).TakeSnapshot)
 	}
 	episodes := []func(){
 		func() { Sleep(w.Context(), min(s.For, time.Second)) },
@@ -153,8 +153,8 @@ func (c *Cluster) repairWithoutQuorum(n *Node) {
 	}
 	Sleep(w.Context(), time.Second)
 	var both sync.WaitGroup
-	both.Go(func() { w.attempt(n, repair) })
-	w.attempt(n, repair)
+	both.Go(func() { n.attempt((*Replica).Repair) })
+	n.attempt((*Replica).Repair)
 	both.Wait()
 }
 
@@ -170,7 +170,7 @@ func (c *Cluster) leadAsLastResort(n *Node) {
 		back.Add(other.Down(Kill))
 	}
 	Sleep(w.Context(), 2*time.Second)
-	w.attempt(n, takeSnapshot)
+	n.attempt((*Replica).TakeSnapshot)
 	for _, other := range others {
 		if !slices.Contains(behind, other) {
 			defer other.Down(Kill)()

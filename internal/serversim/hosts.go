@@ -49,10 +49,7 @@ func (n *Node) RunTwin(address string, d time.Duration, fill func(*hardware.Disk
 	defer w.Network.Abandon(address)
 
 	var p *Process
-	w.locked(func() {
-		p = twin.boot()
-		twin.process = p
-	})
+	w.locked(func() { p = twin.boot() })
 	defer time.AfterFunc(d, func() { p.Kill(false) }).Stop()
 	err := w.deployment.RunProcess(p)
 	w.Logf("operator: %v, on a copy of %v at %s, returns %v", twin, n, address, err)

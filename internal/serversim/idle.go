@@ -53,11 +53,7 @@ func (n *Node) awaitStillness() {
 	w := n.cluster.world
 	var last core.Index
 	for range 4 {
-		p := n.serving()
-		if p == nil {
-			return
-		}
-		st, err := p.Server.Status(w.Context())
+		st, err := n.status(w.Context())
 		if err != nil || st.Last.Index == last {
 			return
 		}

@@ -71,6 +71,18 @@ func (n *Node) serving() *Process {
 	return nil
 }
 
+// status returns the status of the node's replica, or an error if that does not serve.
+func (n *Node) status(ctx context.Context) (server.Status, error) {
+	p := n.serving()
+	if p == nil {
+		return server.Status{}, fmt.Errorf("%v is down", n)
+	}
+	return p.Server.Status(ctx)
+}
+
+// attempt is like [Replica.Attempt], for the node's current replica.
+func (n *Node) attempt(request call) { n.cluster.ReplicaAt(n).Attempt(request) }
+
 // Running returns the node's process if it is alive and is not frozen, or nil.
 func (n *Node) Running() *Process {
 	if p := n.latest(); p != nil && p.Alive() && !p.execution.frozen() {
@@ -91,7 +103,6 @@ func (n *Node) Supervise() {
 				retired = n.retired || n.isRefusedForGood()
 				if !retired && n.holds == 0 {
 					p = n.boot()
-					n.process = p
 				}
 			})
 			if p == nil {
@@ -200,7 +211,7 @@ type Process struct {
 	die, cancel      context.CancelFunc
 }
 
-// boot prepares a process. The caller holds the world's lock. Each process sees its data directory at another path, so
+// boot prepares the node's next process. The caller holds the world's lock. Each process sees its data directory at another path, so
 // that goroutines of a killed one cannot reach the disk through its successor.
 func (n *Node) boot() *Process {
 	w := n.cluster.world
@@ -227,6 +238,7 @@ func (n *Node) boot() *Process {
 		return p.dial(ctx, address)
 	}
 	w.processes = append(w.processes, p)
+	n.process = p
 	if n.configure != nil {
 		n.configure(&p.Config)
 	}
@@ -338,6 +350,15 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	p.callWhileClosing()
 	_ = p.Server.Close() // it cannot sync
 	return err
+}
+
+// runOnce starts the node once, in place of its supervisor, and kills it after a second. started is false if the start has failed.
+func (n *Node) runOnce(change func(*server.Config)) (started bool, err error) {
+	var p *Process
+	n.cluster.world.locked(func() { p = n.boot() })
+	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
+	err = p.run(change)
+	return p.Server != nil, err
 }
 
 // claimAddress records whether the process starts without data at an address where a replica has had some.

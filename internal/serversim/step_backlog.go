@@ -19,8 +19,7 @@ func (s *Step) backlog() {
 
 	var back func()
 	if s.Is("isolated") {
-		back = w.Isolate(n)
-		w.Network.BlackHole(s.site())
+		back = w.strand(n)
 	} else {
 		back = n.CurrentDisk().Begin(hardware.Stalled)
 	}
@@ -28,10 +27,8 @@ func (s *Step) backlog() {
 
 	pause := 4 * (w.Plan.Latency + w.Plan.SyncTime)
 	s.writeLarge(12, pause)
-	for _, r := range w.Replicas() {
-		if s.Is("stalled") && r.Process.Node != n {
-			r.Attempt((*Replica).TakeSnapshot)
-		}
+	if s.Is("stalled") {
+		w.compactWithout(n)
 	}
 	s.writeLarge(6, pause)
 

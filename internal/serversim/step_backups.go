@@ -253,8 +253,8 @@ func (n *Node) starveBackup(trouble diskTrouble, length time.Duration, late bool
 		p.writeOnce()
 	}
 	if w.IntN(6) > 0 {
-		w.attempt(n, func(ctx context.Context, p *Process) error {
-			return errors.Join(p.Server.Barrier(ctx), takeSnapshot(ctx, p))
+		n.attempt(func(r *Replica, ctx context.Context) error {
+			return errors.Join(r.Server.Barrier(ctx), r.TakeSnapshot(ctx))
 		})
 	}
 	all := w.newCalls()

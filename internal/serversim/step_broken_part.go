@@ -39,8 +39,7 @@ func (s *Step) brokenPart() {
 
 	heal := func() {}
 	if s.Is("lagging") {
-		heal = w.Isolate(n)
-		w.Network.BlackHole(s.site())
+		heal = w.strand(n)
 	}
 
 	write := func(ctx context.Context, bytes int) error {

@@ -105,9 +105,7 @@ func (s *Step) corrupt() {
 	if !ok {
 		return
 	}
-	if len(c.Members()) < 3 { // two voters have no majority against one of them
-		c.join(2, true)
-	}
+	c.growToThree() // two voters have no majority against one of them
 	if !w.Await("convergence before a corruption", c.Converged) || !c.comparesStates() {
 		return
 	}
@@ -235,11 +233,9 @@ func (c *Cluster) dispute(first *Node, corrupter Corrupter) {
 		p.checkDoubt()
 	}
 	for _, n := range c.Members() { // any result is right, because the leader may be wrong too
-		w.attempt(n, repair)
+		n.attempt((*Replica).Repair)
 	}
 }
-
-func repair(ctx context.Context, p *Process) error { return p.Repair(ctx) }
 
 // heal repairs the cluster as the manual says, and waits until no member reports anything.
 func (c *Cluster) heal(i *incident, corrupter Corrupter) {
@@ -263,7 +259,7 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 	if !sealed { // nothing has had a reason to replace a snapshot with the error
 		for _, m := range c.Members() {
 			w.Await(fmt.Sprint("a snapshot at ", m), m.whileServing(func(ctx context.Context, p *Process) error {
-				return errors.Join(w.workload.Probe(ctx, p), takeSnapshot(ctx, p))
+				return errors.Join(w.workload.Probe(ctx, p), p.TakeSnapshot(ctx))
 			}))
 		}
 	}

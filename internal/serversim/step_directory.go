@@ -20,9 +20,7 @@ const identityName = "/replica.json"
 func (s *Step) wrongDirectory() {
 	c, n := s.cluster, s.Node
 	w := c.world
-	if len(c.Members()) < 3 {
-		c.join(2, true)
-	}
+	c.growToThree()
 	if !w.Await("convergence before a file is replaced", c.Converged) {
 		return
 	}
@@ -52,7 +50,7 @@ func (s *Step) wrongDirectory() {
 		}
 	case s.Is("old-identity"): // nothing that changes in the identity file meanwhile is essential
 		earlier := n.CurrentDisk().Files()[identityName]
-		w.attempt(n, takeSnapshot)
+		n.attempt((*Replica).TakeSnapshot)
 		start := n.Down(Kill)
 		setIdentity(n.CurrentDisk(), earlier)
 		start()
@@ -91,15 +89,21 @@ func (n *Node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 		if n.isDurable(ctx) == nil {
 			w.Fail(plan.Refusals, fmt.Sprintf("%v is ready with %s", n, what))
 		}
-		if err := n.refusal(); !errors.Is(err, server.ErrDirectory) {
-			return fmt.Errorf("its refusal is %v", err)
-		}
-		return nil
+		return n.hasRefused()
 	})
 	start = n.Down(Kill)
 	putBack()
 	start()
 	w.Await(fmt.Sprint("the return of ", n), n.isDurable)
+}
+
+// hasRefused returns nil if the node's latest process has refused its directory.
+func (n *Node) hasRefused() error {
+	err := n.refusal()
+	if !errors.Is(err, server.ErrDirectory) {
+		return fmt.Errorf("its refusal is %v", err)
+	}
+	return nil
 }
 
 // rollBack puts a follower's whole disk back to an earlier time, and then replaces the member. Only a leader to which it
@@ -148,7 +152,5 @@ func (c *Cluster) rollBack(n *Node) {
 	if after, match := progress(); after.Term == before.Term && match > acknowledged {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has lost entries that it had acknowledged, but %v counts it again", n, leader))
 	}
-	n.retire(Kill)
-	c.expel(n)
-	c.join(1, true)
+	c.replace(n)
 }

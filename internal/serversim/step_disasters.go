@@ -72,9 +72,7 @@ func (s *Step) recover() {
 
 func (s *Step) recoverSeveral() {
 	c := s.cluster
-	if len(c.Members()) < 3 {
-		c.join(2, true)
-	}
+	c.growToThree()
 	survivors := ByForm(s, map[string]int{"two": 2, "three": 3})
 	others := c.others(s.Node)[:min(survivors-1, len(c.Members())/2)]
 	c.recoverSeveral(s.Node, others, s.Is("behind"))
@@ -97,7 +95,7 @@ func (c *Cluster) recoverSeveral(n *Node, others []*Node, older bool) {
 			c.atAnyMember(fmt.Sprint("a request without ", n), w.workload.Probe)
 		}
 		if len(others) > 0 && w.IntN(2) == 0 {
-			w.attempt(others[0], takeSnapshot)
+			others[0].attempt((*Replica).TakeSnapshot)
 		}
 	}
 	const gap = 1000 // more than the entries in flight, and less than a recovery skips

@@ -14,6 +14,13 @@ func (s *Step) isolate() { s.last(s.world.cutOff(s.Node, !s.Is("outbound"), !s.I
 // Isolate cuts a node off from its peers, until heal is called.
 func (w *World) Isolate(n *Node) (heal func()) { return w.cutOff(n, true, true) }
 
+// strand is like Isolate, but what is sent meanwhile never arrives.
+func (w *World) strand(n *Node) (heal func()) {
+	heal = w.Isolate(n)
+	w.Network.BlackHole(streams.Site(n.Slot))
+	return heal
+}
+
 func (w *World) cutOff(n *Node, inbound, outbound bool) (heal func()) {
 	var cuts engine.Undo
 	for peer := range streams.Site(Slots) {

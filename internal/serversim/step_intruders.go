@@ -205,10 +205,9 @@ func (c *Cluster) startImpostor(n *Node, f flaw, d time.Duration) {
 	start()
 	connected := func(k server.LinkStatus) bool { return k.State == server.LinkConnected }
 	for until := w.Now() + min(d, 3*time.Second) + time.Second; w.Now() < until && Sleep(w.Context(), 50*time.Millisecond); {
-		if p := n.serving(); p != nil {
-			if st, err := p.Server.Status(w.Context()); err == nil && (st.Leader != 0 || slices.ContainsFunc(st.Links, connected)) {
-				w.Fail(plan.Authentication, fmt.Sprintf("%v has %s, but follows replica %d and has the links %+v", n, f, st.Leader, st.Links))
-			}
+		st, err := n.status(w.Context())
+		if err == nil && (st.Leader != 0 || slices.ContainsFunc(st.Links, connected)) {
+			w.Fail(plan.Authentication, fmt.Sprintf("%v has %s, but follows replica %d and has the links %+v", n, f, st.Leader, st.Links))
 		}
 	}
 	all.locked(func() { delete(all.flaws, n) })

@@ -22,9 +22,7 @@ func (s *Step) wipe() {
 	c, n := s.cluster, s.Node
 	w := c.world
 	defer w.DisturbAll()()
-	if len(c.Members()) < 3 {
-		c.join(2, true)
-	}
+	c.growToThree()
 	if len(n.founding) == 1 { // only reachable peers can keep a sole founder from founding again
 		w.awaitLastFault()
 	}
@@ -35,13 +33,13 @@ func (s *Step) wipe() {
 	n.wipe()
 	w.forbidLeading(s.For, n)
 	if known {
-		w.Await(fmt.Sprint("the refusal of ", n, " to run on an empty disk"), func(context.Context) error {
-			if err := n.refusal(); !errors.Is(err, server.ErrDirectory) {
-				return fmt.Errorf("its refusal is %v", err)
-			}
-			return nil
-		})
+		w.Await(fmt.Sprint("the refusal of ", n, " to run on an empty disk"), func(context.Context) error { return n.hasRefused() })
 	}
+	c.replace(n)
+}
+
+// replace removes a member that cannot run, and adds a new one.
+func (c *Cluster) replace(n *Node) {
 	n.retire(Kill)
 	c.expel(n)
 	c.join(1, true)
@@ -73,10 +71,9 @@ func (n *Node) wipe() {
 func (w *World) forbidLeading(d time.Duration, nodes ...*Node) {
 	for until := w.Now() + d; w.Now() < until && Sleep(w.Context(), 20*time.Millisecond); {
 		for _, n := range nodes {
-			if p := n.serving(); p != nil {
-				if st, err := p.Server.Status(w.Context()); err == nil && st.Role == core.RoleLeader {
-					w.Fail(plan.Refusals, fmt.Sprintf("%v has started on an empty disk, and leads a second cluster", n))
-				}
+			st, err := n.status(w.Context())
+			if err == nil && st.Role == core.RoleLeader {
+				w.Fail(plan.Refusals, fmt.Sprintf("%v has started on an empty disk, and leads a second cluster", n))
 			}
 		}
 	}
@@ -117,16 +114,16 @@ func (s *Step) abandonedRemoval() {
 		return
 	}
 	leader := c.target(plan.Leader)
-	others := slices.DeleteFunc(c.Members(), func(n *Node) bool { return n == leader })
+	others := c.others(leader)
 	victim := AnyOf(w, others)
 	heal := w.Isolate(leader)
-	w.attempt(leader, func(ctx context.Context, p *Process) error {
-		return w.admin.Change(ctx, p, core.Operation{Kind: confchange.Remove, ID: victim.id})
+	leader.attempt(func(r *Replica, ctx context.Context) error {
+		return w.admin.Change(ctx, r.Process, core.Operation{Kind: confchange.Remove, ID: victim.id})
 	})
 	restart := leader.Down(PowerOff)
 	w.Await("a request without the old leader", func(context.Context) error { return w.probe(victim) })
 	heal()
-	for _, n := range slices.DeleteFunc(others, func(n *Node) bool { return n == victim })[:(len(c.Members())-1)/2] {
+	for _, n := range Without(others, victim)[:(len(c.Members())-1)/2] {
 		defer n.Down(Kill)()
 	}
 	restart()
@@ -142,14 +139,8 @@ func (s *Step) wrongFlags() {
 		return
 	}
 	defer n.Down(ShutDown)()
-	var p *Process
-	w.locked(func() {
-		p = n.boot()
-		n.process = p
-	})
-	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
 
-	err := p.run(func(config *server.Config) {
+	started, err := n.runOnce(func(config *server.Config) {
 		config.Founding = nil
 		switch {
 		case s.Is("id"):
@@ -167,7 +158,7 @@ func (s *Step) wrongFlags() {
 		}
 	})
 	w.Logf("operator: a start with a wrong setting: %v", err)
-	if p.Server != nil && !errors.Is(err, server.ErrDirectory) {
+	if started && !errors.Is(err, server.ErrDirectory) {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has started on its data directory despite %s", n, plan.Name(s.Step)))
 	}
 }

@@ -23,10 +23,7 @@ import (
 // node strike the command. faulted reports whether any fault has.
 func (n *Node) offline(command func(*Process) error) (faulted bool, err error) {
 	var p *Process
-	n.cluster.world.locked(func() {
-		p = n.boot()
-		n.process = p
-	})
+	n.cluster.world.locked(func() { p = n.boot() })
 	defer system.Mount(p.Config.Dir, p.System)()
 	defer p.terminate()
 	defer p.Kill(false)
@@ -91,7 +88,7 @@ func (s *Step) commandAtStopped() {
 		return
 	}
 	if w.IntN(2) == 0 {
-		w.attempt(n, takeSnapshot)
+		n.attempt((*Replica).TakeSnapshot)
 	}
 	start := n.Down(Ending(w.IntN(3)))
 	// A state machine's own files may be removed once a command has said that the log does not need them.

@@ -62,11 +62,6 @@ func (w *World) anyAdmin() Administrator {
 	return w.admin
 }
 
-// attempt is like Replica.attempt, for the process of a node.
-func (w *World) attempt(n *Node, request func(context.Context, *Process) error) {
-	n.cluster.ReplicaAt(n).Attempt(func(r *Replica, ctx context.Context) error { return request(ctx, r.Process) })
-}
-
 // transfer asks a member to transfer leadership. In a cluster that nothing else disturbs, that must succeed eventually.
 func (s *Step) transfer() {
 	if s.Is("to-anyone") {
@@ -202,6 +197,13 @@ func (c *Cluster) join(count int, startFirst bool) {
 	w.Await("the promotion of new members", c.Converged)
 }
 
+// growToThree adds voters to a cluster that would not survive the loss of one.
+func (c *Cluster) growToThree() {
+	if len(c.Members()) < 3 {
+		c.join(2, true)
+	}
+}
+
 // remove removes a member, which is stopped before or some time after.
 func (c *Cluster) remove(n *Node, stopFirst bool) {
 	w := c.world
@@ -220,7 +222,7 @@ func (c *Cluster) expel(n *Node) {
 	if !c.change(confchange.Remove, core.Member{ID: n.id}) {
 		return
 	}
-	w.locked(func() { c.nodes = slices.DeleteFunc(c.nodes, func(m *Node) bool { return m == n }) })
+	w.locked(func() { c.nodes = Without(c.nodes, n) })
 	w.Await("the removal", c.Converged)
 	if w.IntN(2) == 0 { // it restarts, and dials members that know it as removed
 		n.Down(Kill)()
@@ -289,16 +291,11 @@ func (s *Step) catchUp() {
 	if s.Is("down") {
 		back = n.Down(Kill)
 	} else { // its clients stay
-		back = w.Isolate(n)
-		w.Network.BlackHole(s.site())
+		back = w.strand(n)
 	}
 
 	Sleep(w.Context(), 1500*time.Millisecond)
-	for _, r := range w.Replicas() {
-		if r.Process.Node != n {
-			r.Attempt((*Replica).TakeSnapshot)
-		}
-	}
+	w.compactWithout(n)
 
 	back()
 	if s.Is("down") {
@@ -307,15 +304,18 @@ func (s *Step) catchUp() {
 	s.Then(w.Plan.DrawSudden(w.NewRandom()).Kind, n, min(s.For, 2*time.Second)+time.Second)
 }
 
-func takeSnapshot(ctx context.Context, p *Process) error { return p.TakeSnapshot(ctx) }
+// compactWithout has the replicas of all other machines take a snapshot.
+func (w *World) compactWithout(n *Node) {
+	for _, r := range w.Replicas() {
+		if r.Process.Node != n {
+			r.Attempt((*Replica).TakeSnapshot)
+		}
+	}
+}
 
 // membershipIsDurable returns nil if the node will know its peers' addresses after a crash.
 func (n *Node) membershipIsDurable(ctx context.Context) error {
-	p := n.serving()
-	if p == nil {
-		return fmt.Errorf("%v is down", n)
-	}
-	st, err := p.Server.Status(ctx)
+	st, err := n.status(ctx)
 	if err == nil && st.Persisted < st.Configuration.Index {
 		err = fmt.Errorf("%v has synced %d entries, and its membership is entry %d", n, st.Persisted, st.Configuration.Index)
 	}

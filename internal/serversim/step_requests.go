@@ -192,10 +192,8 @@ func (c *Cluster) foundWrongly(beside *Node) {
 	if !forbidden {
 		n.founding, want = append(n.founding, core.Member{ID: n.id + 1, Address: n.peerAddress}), server.ErrAddress
 	}
-	var p *Process
-	w.locked(func() { p = n.boot() })
-	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
-	if err := p.run(func(c *server.Config) { c.ForbidFounding = forbidden }); !errors.Is(err, want) && w.Context().Err() == nil {
+	_, err := n.runOnce(func(c *server.Config) { c.ForbidFounding = forbidden })
+	if !errors.Is(err, want) && w.Context().Err() == nil {
 		w.Fail(plan.Refusals, fmt.Sprintf("a start with the founders %v, and founding forbidden: %t, has returned %v", n.founding, forbidden, err))
 	}
 }

@@ -74,11 +74,7 @@ func (c *Cluster) changeIf(op core.Operation) {
 // reflectsEverywhere returns nil once every member has committed and synced an operation's effect.
 func (c *Cluster) reflectsEverywhere(ctx context.Context, op core.Operation) error {
 	for _, n := range c.Members() {
-		p := n.serving()
-		if p == nil {
-			return fmt.Errorf("%v is down", n)
-		}
-		st, err := p.Server.Status(ctx)
+		st, err := n.status(ctx)
 		if err != nil || !reflects(&st.Configuration, op) || st.Configuration.Index > min(st.Commit, st.Persisted) {
 			return fmt.Errorf("%v: %w", n, cmp.Or(err, errors.New("the change is not complete")))
 		}

@@ -165,16 +165,15 @@ func (s *stranger) ghosts(n *Node) (visits []visit) {
 			})
 		}
 	}
-	if p := n.serving(); p != nil {
-		ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
-		defer cancel()
-		st, err := p.Server.Status(ctx)
-		for id := core.ReplicaID(1); err == nil && id < 10; id++ {
-			if c := &st.Configuration; c.Retired(id) && c.Index <= st.Commit {
-				add(fmt.Sprint("the hello of the removed replica ", id), nil, func(b []byte) {
-					binary.LittleEndian.PutUint64(b[helloFromAt:], uint64(id))
-				})
-			}
+
+	ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
+	defer cancel()
+	st, err := n.status(ctx)
+	for id := core.ReplicaID(1); err == nil && id < 10; id++ {
+		if c := &st.Configuration; c.Retired(id) && c.Index <= st.Commit {
+			add(fmt.Sprint("the hello of the removed replica ", id), nil, func(b []byte) {
+				binary.LittleEndian.PutUint64(b[helloFromAt:], uint64(id))
+			})
 		}
 	}
 	return visits

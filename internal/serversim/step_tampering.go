@@ -77,16 +77,14 @@ func (s *Step) replaceState() {
 	if !w.Plan.Durable {
 		return
 	}
-	if len(c.Members()) < 3 { // a refetch needs a leader
-		c.join(2, true)
-	}
+	c.growToThree() // a refetch needs a leader
 	if !w.Await("convergence before a state is replaced", c.Converged) {
 		return
 	}
 	defer w.disturb(n.Slot)()
 	wrong, what := c.otherState(n, s)
 	if w.IntN(3) != 0 {
-		w.attempt(n, takeSnapshot)
+		n.attempt((*Replica).TakeSnapshot)
 	}
 	start, disk := n.Down(Ending(w.IntN(3))), n.CurrentDisk()
 	own := disk.State()
@@ -189,13 +187,9 @@ func (c *Cluster) hostRival(n *Node, s *Step) *Node {
 	}
 	other, margin := others[0], core.Index(w.IntN(60))
 	other.Supervise()
-	last := func(ctx context.Context, n *Node) (index core.Index) {
-		_ = n.whileServing(func(ctx context.Context, p *Process) error {
-			st, err := p.Server.Status(ctx)
-			index = st.Last.Index
-			return err
-		})(ctx) // zero will do
-		return index
+	last := func(ctx context.Context, n *Node) core.Index {
+		st, _ := n.status(ctx) // zero will do
+		return st.Last.Index
 	}
 	const entriesMax = 400 // more would take too long
 	w.Await(fmt.Sprint("requests at ", other), func(ctx context.Context) error {
@@ -212,7 +206,7 @@ func (c *Cluster) hostRival(n *Node, s *Step) *Node {
 // savedState has the node save its state, and copies the files while it is down.
 func (n *Node) savedState() hardware.Files {
 	w := n.cluster.world
-	w.attempt(n, takeSnapshot)
+	n.attempt((*Replica).TakeSnapshot)
 	defer w.Await(fmt.Sprint("the return of ", n), n.isDurable)
 	defer n.Down(Kill)()
 	return n.CurrentDisk().State()

@@ -129,16 +129,11 @@ func (n *Node) startOldBuild() {
 	}
 	defer w.disturb(n.Slot)()
 	defer n.Down(ShutDown)()
-	var p *Process
-	w.locked(func() {
-		p, w.upgraded[n.Slot] = n.boot(), false
-		n.process = p
-	})
+	w.locked(func() { w.upgraded[n.Slot] = false })
 	defer w.locked(func() { w.upgraded[n.Slot] = true })
-	defer time.AfterFunc(time.Second, func() { p.Kill(false) }).Stop()
-	err := p.run(func(*server.Config) {})
+	started, err := n.runOnce(func(*server.Config) {})
 	w.Logf("operator: a start with the old build: %v", err)
-	if p.Server != nil && !errors.Is(err, server.ErrDirectory) {
+	if started && !errors.Is(err, server.ErrDirectory) {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has started with a build that lacks its cluster's version", n))
 	}
 }

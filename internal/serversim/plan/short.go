@@ -76,7 +76,11 @@ func NewShort(seed uint64) *Plan {
 		kinds = append(kinds, weighted(r, shortSteps, func(s shortStep) int { return s.weight }))
 	}
 	for range 3 {
-		p.addEpisode(r, kinds)
+		if r.IntN(6) == 0 {
+			p.addSuccession(r)
+		} else {
+			p.addEpisode(r, kinds)
+		}
 	}
 	if r.IntN(2) == 0 && (p.Short == HTTPProtocol || p.Short == ServiceProtocol) { // the retries of the Go clients meet all steps
 		p.Steps = append(p.Steps, Step{Kind: LoseAnswers, Form: "torn", For: p.Duration})
@@ -135,6 +139,29 @@ func (p *Plan) addEpisode(r *rand.Rand, kinds []shortStep) {
 		if r.IntN(2) == 0 { // the next one meets this one's consequences, or its repair
 			at += pick(r, below(r, s.For), s.For)
 		}
+	}
+}
+
+// addSuccession extends a short plan by a fault that deposes the leader, and then strikes one or two successors as they are
+// elected. Earlier leaders return meanwhile, with entries that the later ones lack.
+func (p *Plan) addSuccession(r *rand.Rand) {
+	k := weighted(r, shortSteps, func(k shortStep) int {
+		row := RowOf(k.kind)
+		if !row.Aimable || row.Target != Machine || !slices.Contains(row.Causes, Elected) {
+			return 0
+		}
+		return k.weight
+	})
+
+	at := p.Duration + LogScale(r.Float64(), 2*p.Pause, 3*ShortElection)
+	for i := range 2 + r.IntN(2) {
+		s := Step{At: at, Kind: k.kind, Form: k.form, Target: Leader, For: (ShortElection + below(r, 4*ShortElection)).Truncate(ms)}
+		if i > 0 {
+			aimAt(&s, r, p, Elected)
+			at += 2 * ShortElection // about the time of that election
+		}
+		p.Steps = append(p.Steps, s)
+		p.Duration = max(p.Duration, at+s.For)
 	}
 }
 
