@@ -146,6 +146,7 @@ var Limits = []Limit{
 	{Name: "kvserver/internal/redisapi.briefSourceBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.budgetBytes", Min: 4 << 10, Type: "int64", Refuses: true},
 	{Name: "kvserver/internal/redisapi.cacheBytesMax", Min: 1},
+	{Name: "kvserver/internal/redisapi.crowdMembers", Min: 1},
 	{Name: "kvserver/internal/redisapi.flushBytes", Min: 16},
 	{Name: "kvserver/internal/redisapi.groupBytesMax", Min: 128},
 	{Name: "kvserver/internal/redisapi.roundReplyBytes", Min: 16},

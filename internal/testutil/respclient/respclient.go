@@ -4,6 +4,7 @@ package respclient
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -114,20 +115,31 @@ func (c *Conn) Pipeline(commands ...string) []string {
 
 // Exchange is like Pipeline, but sends any bytes, and returns n replies.
 func (c *Conn) Exchange(request []byte, n int) (replies []string) {
+	for _, r := range c.Replies(request, n) {
+		replies = append(replies, cmp.Or(r.String(), Lost))
+	}
+	return replies
+}
+
+// Replies is like Exchange, but does not format the replies. Those that are lost are zero.
+func (c *Conn) Replies(request []byte, n int) []Reply {
 	err := net.ErrClosed
 	if c.Connected() {
 		_ = c.conn.SetDeadline(time.Now().Add(c.Timeout()))
 		_, err = c.conn.Write(request)
 	}
-	for err == nil && len(replies) < n {
+
+	replies := make([]Reply, n)
+	for i := range replies {
 		var r Reply
-		if r, err = Read(c.in); err == nil {
-			replies = append(replies, r.String())
+		if err == nil {
+			r, err = Read(c.in)
 		}
-	}
-	for len(replies) < n {
-		c.Close()
-		replies = append(replies, Lost)
+		if err != nil {
+			c.Close()
+			break
+		}
+		replies[i] = r
 	}
 	return replies
 }

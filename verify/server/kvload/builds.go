@@ -14,6 +14,7 @@ import (
 const (
 	checkedVersion = 2 // it notices a reused serial, and a key that was created and deleted during a transaction
 	boundedVersion = 3 // it keeps absolute expiry times
+	wideVersion    = 4 // it takes transactions with more parts
 )
 
 // promises reports whether the cluster has had a version throughout the run.
@@ -30,12 +31,16 @@ type build struct {
 	supported uint32
 }
 
+// wrapsStore reports whether the replicas' state machine is a build or a corruptible, and not the store itself.
+func (l *workload) wrapsStore() bool {
+	run := l.world.Plan
+	return run.OldVersion != 0 || run.DropsErrors || run.Has(plan.DiskError) || run.Has(plan.FlakyDisks) || run.Has(plan.Corrupt)
+}
+
 // asBuild returns the state machine of the build that a process runs. A corruptible store is always current.
 func (l *workload) asBuild(p *serversim.Process, store replica.StateMachine) replica.StateMachine {
 	m, plain := store.(*kv.Machine)
-	run := l.world.Plan
-	needed := run.OldVersion != 0 || run.DropsErrors || run.Has(plan.DiskError) || run.Has(plan.FlakyDisks)
-	if !needed || !plain {
+	if !l.wrapsStore() || !plain {
 		return store
 	}
 	_, supported := m.Versions()

@@ -159,7 +159,7 @@ func (c *corruptible) flipBit() error {
 
 // Serves implements serversim.Corrupter.
 func (l *workload) Serves(ctx context.Context, p *serversim.Process) string {
-	u := l.newUser(l.historyOf(p.Cluster), "")
+	u := l.newUser(l.historyOf(p.Cluster), nil, "")
 	defer u.Disconnect()
 	for _, path := range []string{"/readyz", "/v1/kv/" + canary, "/v1/kv/" + canary + "?consistency=stale"} {
 		if r, err := u.Send(ctx, p.Slot, http.MethodGet, path, ""); err == nil && r.Status == http.StatusOK && r.Body != canaryValue {
@@ -202,7 +202,7 @@ func (l *workload) DamageFiles(files hardware.Files, r *rand.Rand) (hardware.Fil
 		flipAfter(bytes.Repeat([]byte{0xff}, 11), 2)
 		what = "a file with a flipped bit in its header"
 	case 5:
-		flipAfter([]byte(registers), 4)
+		flipAfter([]byte(keyPrefix), 4)
 		what = "a file with flipped bits in its records"
 	default:
 		files[keysFile+bolt.CompactSuffix], what = b[:r.IntN(used)*page], "a part of a compaction's copy"

@@ -1,12 +1,12 @@
 package kvload
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
@@ -14,282 +14,256 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
 
-// embedded is a client within a replica's process, which calls the methods of its server.Server.
+// embedded is a client within a replica's process, which calls the methods of its server.Server. It overwrites each command
+// and query as soon as the call has returned.
 type embedded struct {
 	*user
 	process *serversim.Process
 }
 
-// anyProcess returns the process of a random member, or nil.
-func (u *user) anyProcess() *serversim.Process {
-	all := u.history.cluster.Processes()
-	if len(all) == 0 {
-		return nil
-	}
-	return all[u.Random.IntN(len(all))]
-}
-
-func (u *user) embeddedRequest() {
-	p := u.anyProcess()
-	if p == nil {
-		return
-	}
-	u.Name = fmt.Sprint("a caller within ", p)
-	e := embedded{u, p}
-	switch level := server.Level(u.Random.IntN(3)); u.Random.IntN(10) {
-	case 0, 1:
-		e.write(false)
-	case 2, 3:
-		e.write(true)
-	case 4:
-		e.proposeAsync()
-	case 5:
-		e.proposeBatch()
-	case 6:
-		e.readAsync(level)
-	case 7:
-		e.readState()
-	default:
-		e.read(level, &read{request: u.begin(), key: u.register()})
-	}
-}
-
-// newCommand returns a write to a register or the counter, with its encoding.
-func (e embedded) newCommand() (*write, []byte) {
-	c := &kv.Command{Op: kv.OpPut, Key: []byte(e.register()), Quota: e.world.Plan.QuotaBytes}
-	if e.Random.IntN(3) == 0 {
-		c.Op, c.Key = kv.OpIncrement, []byte(e.counter())
-	}
-	w := e.newPaddedWrite(0, string(c.Key))
-	c.Value, c.Delta = []byte(w.value), int64(w.number)
-	if c.Op == kv.OpPut && e.Random.IntN(3) == 0 { // limits are powers of two
-		size := 128<<e.Random.IntN(4) + e.Random.IntN(3) - 1
-		for padding, tries := 0, 0; tries < 4; tries++ { // the lengths of the lengths change too
-			padding += size - len(kv.AppendCommand(nil, c))
-			w.value = newValue(w.number, max(padding, 0))
-			c.Value = []byte(w.value)
+// atReplica runs f within the process at the user's slot, if one serves there.
+func (u *user) atReplica(f func(embedded)) {
+	for _, p := range u.history.cluster.Processes() {
+		if p.Slot == u.slot {
+			u.Name = fmt.Sprint("a caller within ", p)
+			f(embedded{u, p})
 		}
 	}
-	return w, kv.AppendCommand(nil, c)
 }
 
-// write calls Propose or Submit. Some callers have given up before the call, or do so in the middle of it.
-func (e embedded) write(submit bool) {
-	call, timeout := e.process.Server.Propose, e.Timeout()
-	if submit {
-		call = e.process.Server.Submit
-	}
-	if e.Random.IntN(5) == 0 {
-		timeout = time.Duration(e.Random.Int64N(3)) * (e.world.Plan.Latency + e.world.Plan.SyncTime) / 2
-	}
-	w, command := e.newCommand()
-	e.process.Bounded("a proposal", timeout, func(ctx context.Context) {
-		result, err := call(ctx, command)
-		clear(command)
-		if (timeout == 0 && (err == nil || errors.Is(err, server.ErrUnknown))) || (!submit && result.Forwarded != "") {
-			e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nwith a timeout of %v, the result is %+v, %v", w, timeout, result, err))
+// preferLeader mostly moves the user to a replica that believes that it leads.
+func (u *user) preferLeader() {
+	for _, p := range u.history.cluster.Processes() {
+		if p.Server.Leadership().Leads && !u.oneIn(4) {
+			u.slot = p.Slot
 		}
-		e.finishProposal(w, result, err)
+	}
+}
+
+func (u *user) submit() { u.atReplica(func(e embedded) { e.write("Submit", u.writeCommand()) }) }
+
+func (u *user) propose() {
+	u.preferLeader()
+	u.atReplica(func(e embedded) { e.write("Propose", u.writeCommand()) })
+}
+
+// call runs f on a goroutine of the process, which stops when that is frozen.
+func (e embedded) call(what string, f func(context.Context)) {
+	e.within(e.process.Bounded, what, func(ctx context.Context) {
+		defer e.process.Enter()()
+		f(ctx)
 	})
-	if !submit && w.outcome == acknowledged { // this replica has applied it
-		e.read(server.Stale, &read{request: e.begin(), key: w.keys[0], after: w})
+}
+
+// start begins the request for a command, and encodes it.
+func (e embedded) start(method string, command kv.Command) (*commandCall, []byte) {
+	c := e.beginCommand(method, command)
+	c.unclocked = true
+	if c.writes && e.hasVersion(boundedVersion) { // the quota is part of a command, and only kvserver adds it by itself
+		command.Quota = e.world.Plan.QuotaBytes
+	}
+	return c, kv.AppendCommand(nil, &command)
+}
+
+func (e embedded) write(method string, command kv.Command) {
+	send := e.process.Server.Submit
+	if method == "Propose" {
+		send = e.process.Server.Propose
+	}
+
+	c, encoded := e.start(method, command)
+	e.call(method, func(ctx context.Context) {
+		tooLate := ctx.Err() != nil
+		result, err := send(ctx, encoded)
+		clear(encoded)
+		e.finish(c, server.Linearizable, result, err)
+		if tooLate {
+			c.forbid("its context was done before the call")
+		}
+	})
+
+	if method == "Propose" && c.outcome == acknowledged { // this replica has applied it, so even a stale read must find it
+		read := e.readWith("Read", server.Stale)
+		read.first = max(read.first, c.first)
 	}
 }
 
-// finishProposal records the outcome of a write. It does not block.
-func (e embedded) finishProposal(w *write, result server.Result, err error) {
-	var reply kv.Reply
-	switch {
-	case errors.Is(err, server.ErrUnknown):
-		e.finish(w, unknown, err.Error())
-	case err != nil:
-		e.checkRefusal(w, err)
-		e.finish(w, refused, err.Error())
-	case !e.process.Alive():
-		e.finish(w, unknown, "the process was killed")
-	case kv.DecodeReply(result.Reply, &reply) != nil || result.Index == 0 || (reply.Status != kv.StatusOK && reply.Status != kv.StatusFull):
-		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe command is valid, and its result is %+v", w, result))
-	case reply.Status == kv.StatusFull:
-		w.overQuota = true
-		e.finish(w, refused, reply.Status.String())
-	default:
-		w.index, w.version, w.sum = uint64(result.Index), reply.Version, reply.Number
-		e.finish(w, acknowledged, fmt.Sprint("index ", w.index, ", version ", w.version))
+// proposeAsync calls ProposeAsync or ProposeBatch.
+func (u *user) proposeAsync() {
+	u.preferLeader()
+	u.atReplica(func(e embedded) {
+		size := pick(u.Random, 1, 1, 2, 3, 8)
+		calls, commands := make([]*commandCall, size), make([][]byte, size)
+		for i := range size {
+			calls[i], commands[i] = e.start("ProposeBatch", u.writeCommand())
+		}
+
+		e.awaitCallbacks(calls, server.Linearizable, func(done func(int, server.Result, error)) (err error) {
+			if size == 1 && u.oneIn(2) {
+				err = e.process.Server.ProposeAsync(commands[0], func(result server.Result, err error) { done(0, result, err) })
+			} else {
+				err = e.process.Server.ProposeBatch(commands, done)
+			}
+			for _, command := range commands {
+				clear(command)
+			}
+			return err
+		})
+
+		var previous *request
+		for _, c := range calls {
+			c.after = previous
+			if c.outcome == acknowledged {
+				previous = c.request
+			}
+		}
+	})
+}
+
+// awaitCallbacks starts asynchronous calls. If start returns nil, each must be answered once, and otherwise never.
+func (e embedded) awaitCallbacks(calls []*commandCall, level server.Level, start func(done func(int, server.Result, error)) error) {
+	type answer struct {
+		call   *commandCall
+		result server.Result
+		err    error
+	}
+	answers := make(chan answer, len(calls))
+	answered := make([]atomic.Bool, len(calls))
+	first := func(i int) bool {
+		again := answered[i].Swap(true)
+		if again {
+			e.world.Fail(plan.ExactlyOnce, fmt.Sprintf("%v has answered %s twice", e.process, calls[i].what))
+		}
+		return !again
+	}
+
+	leave := e.process.Enter()
+	refusal := start(func(i int, result server.Result, err error) {
+		if first(i) {
+			result.Reply = bytes.Clone(result.Reply)
+			answers <- answer{calls[i], result, err}
+		}
+	})
+	leave()
+	for i, c := range calls {
+		if refusal != nil && first(i) {
+			answers <- answer{c, server.Result{}, refusal}
+		}
+	}
+
+	for range calls {
+		a := <-answers
+		e.finish(a.call, level, a.result, a.err)
 	}
 }
 
-// checkRefusal checks that a valid request has failed with one of the documented errors.
-func (e embedded) checkRefusal(request fmt.Stringer, err error) {
-	refusal, _ := errors.AsType[*server.RefusedError](err)
-	documented := []error{server.ErrNotLeader, server.ErrBusy, server.ErrClosed, server.ErrRemoved, server.ErrDisputed,
-		context.Canceled, context.DeadlineExceeded}
-	_, isRead := request.(*read)
-	if errors.Is(err, server.ErrUnknown) || (!slices.ContainsFunc(documented, func(d error) bool { return errors.Is(err, d) }) &&
-		!(isRead && refusal != nil && refusal.Reason == core.RefusedTimeout)) {
-		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe request is valid, but has failed with: %v", request, err))
+func (u *user) embeddedRead() {
+	method := pick(u.Random, "Read", "Read", "SubmitRead", "ReadAsync", "Barrier", "Await")
+	u.atReplica(func(e embedded) { e.readWith(method, pick(u.Random, server.Linearizable, server.Lease, server.Stale)) })
+}
+
+func (e embedded) readWith(method string, level server.Level) *commandCall {
+	s := e.process.Server
+	c, encoded := e.start(fmt.Sprint(method, " ", level), e.readCommand())
+	if method == "ReadAsync" {
+		e.awaitCallbacks([]*commandCall{c}, level, func(done func(int, server.Result, error)) error {
+			defer clear(encoded)
+			return s.ReadAsync(encoded, level, func(result server.Result, err error) { done(0, result, err) })
+		})
+		return c
 	}
-}
 
-// callback is the function done of an asynchronous call. It must be called once if the call returns nil, and otherwise never.
-type callback struct {
-	what  string
-	calls atomic.Int32
-	// The workload's lock guards accepted.
-	accepted bool
-}
-
-func (e embedded) newCallback(request fmt.Stringer) *callback {
-	c := &callback{what: request.String()}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.callbacks = append(e.callbacks, c)
+	e.call(method, func(ctx context.Context) {
+		var result server.Result
+		var err error
+		drifts := e.process.Drifts()
+		switch method {
+		case "Read":
+			result, err = s.Read(ctx, encoded, level)
+		case "SubmitRead":
+			result, err = s.SubmitRead(ctx, encoded, level)
+		default:
+			result, err = e.readState(ctx, method, bytes.Clone(encoded))
+		}
+		clear(encoded)
+		e.finish(c, level, result, err)
+		if drifts && err == nil && result.Level == server.Lease && e.process.Drifts() {
+			c.fail(plan.TimeBounds, "it has used a lease, although the replica reports too much drift")
+		}
+	})
 	return c
 }
 
-func (e embedded) accept(c *callback) {
+// indexed is the store, or a state machine that embeds it.
+type indexed interface {
+	replica.StateMachine
+	Index() uint64
+	Time() uint64
+}
+
+// readState queries the state machine itself: after a barrier, or once it has applied all that any replica had at the call.
+func (e embedded) readState(ctx context.Context, method string, encoded []byte) (server.Result, error) {
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	c.accepted = true
-}
+	awaited := e.history.tip().index
+	e.mu.Unlock()
 
-// checkCallbacks returns an error unless each callback has been called as often as it must. The caller holds the lock.
-func (l *workload) checkCallbacks() error {
-	for _, c := range l.callbacks {
-		if n := c.calls.Load(); n > 1 || (n == 1) != c.accepted {
-			return fmt.Errorf("the callback of the %s was called %d times; the call was accepted: %t", c.what, n, c.accepted)
-		}
+	var result atomic.Pointer[server.Result] // after an error, read may still be running
+	read := func(state replica.StateMachine) bool {
+		m := state.(indexed)
+		result.Store(&server.Result{Index: core.Index(m.Index()), Time: m.Time(), Reply: m.Query(encoded, nil)})
+		return m.Index() >= awaited
 	}
-	return nil
-}
 
-// proposeAsync proposes a command, whose callback may in turn start a read.
-func (e embedded) proposeAsync() {
-	w, command := e.newCommand()
-	c, chained := e.newCallback(w), e.Random.IntN(2) == 0
-	later := embedded{&user{workload: e.workload, history: e.history, Client: &simclient.Client{Name: e.Name}}, e.process} // e moves on
-	err := e.process.Server.ProposeAsync(command, func(result server.Result, err error) {
-		if c.calls.Add(1) > 1 {
-			return
-		}
-		later.finishProposal(w, result, err)
-		if chained && w.outcome == acknowledged {
-			later.startRead(server.Lease, &read{request: later.begin(), key: w.keys[0], after: w})
-		}
-	})
-	clear(command)
-	if err != nil {
-		e.checkRefusal(w, err)
-		e.finish(w, refused, err.Error())
-		return
-	}
-	e.accept(c)
-}
-
-func (e embedded) proposeBatch() {
-	size := e.Random.IntN(5)
-	if e.world.Plan.Dense {
-		size *= 5
-	}
-	writes, commands, callbacks := make([]*write, size), make([][]byte, size), make([]*callback, size)
-	for i := range size {
-		writes[i], commands[i] = e.newCommand()
-		callbacks[i] = e.newCallback(writes[i])
-		if i > 0 {
-			writes[i].after = writes[i-1]
-		}
-	}
-	err := e.process.Server.ProposeBatch(commands, func(i int, result server.Result, err error) {
-		if callbacks[i].calls.Add(1) == 1 {
-			e.finishProposal(writes[i], result, err)
-		}
-	})
-	refusal, _ := errors.AsType[*server.RefusedError](err)
-	for i, w := range writes {
-		clear(commands[i])
+	s := e.process.Server
+	var err error
+	if method == "Await" {
+		err = s.Await(ctx, read)
+	} else {
+		err = s.Barrier(ctx)
 		if err == nil {
-			e.accept(callbacks[i])
-			continue
+			err = s.State(ctx, func(m replica.StateMachine) { read(m) })
 		}
-		if refusal == nil || refusal.Reason != core.RefusedTooLarge || size == 1 || !e.world.Plan.Tight { // for the queue
-			e.checkRefusal(w, err)
-		}
-		e.finish(w, refused, err.Error())
 	}
-}
-
-func getQuery(key string) []byte {
-	return kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: []byte(key)})
-}
-
-func (e embedded) read(level server.Level, r *read) {
-	e.process.Bounded("a read", e.Timeout(), func(ctx context.Context) {
-		query, drifts := getQuery(r.key), level == server.Lease && e.process.Drifts()
-		result, err := e.process.Server.Read(ctx, query, level)
-		clear(query)
-		if drifts && err == nil && result.Level == server.Lease && e.process.Drifts() {
-			e.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nit has used a lease, although the replica reports too much drift", r))
-		}
-		e.finishRead(r, level, result, err)
-	})
-}
-
-// readAsync starts more reads than tight limits allow.
-func (e embedded) readAsync(level server.Level) {
-	for range 1 + e.Random.IntN(6) {
-		e.startRead(level, &read{request: e.begin(), key: e.register()})
+	if err != nil || result.Load() == nil {
+		return server.Result{}, err
 	}
+	return *result.Load(), nil
 }
 
-func (e embedded) startRead(level server.Level, r *read) {
-	c, query := e.newCallback(r), getQuery(r.key)
-	err := e.process.Server.ReadAsync(query, level, func(result server.Result, err error) {
-		if c.calls.Add(1) == 1 {
-			e.finishRead(r, level, result, err)
-		}
-	})
-	clear(query)
-	if err != nil {
-		e.checkRefusal(r, err)
-		return
-	}
-	e.accept(c)
-}
-
-// finishRead records the outcome of a read. It does not block.
-func (e embedded) finishRead(r *read, asked server.Level, result server.Result, err error) {
-	var reply kv.Reply
+// finish records the result of a command, or of a query at a level.
+func (e embedded) finish(c *commandCall, level server.Level, result server.Result, err error) {
+	got := new(kv.Reply)
 	switch {
-	case err != nil:
-		e.checkRefusal(r, err)
 	case !e.process.Alive():
-	case kv.DecodeReply(result.Reply, &reply) != nil || result.Level > asked || result.Age < 0 ||
-		(reply.Status != kv.StatusOK && reply.Status != kv.StatusNotFound):
-		e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe %v read is valid, and its result is %+v", r, asked, result))
-	default:
-		r.index, r.version = uint64(result.Index), reply.Version
-		if result.Level == server.Stale {
-			r.age = min(result.Age, ageUnknown)
+		c.finish(unknown, "the process was killed")
+	case errors.Is(err, server.ErrUnknown) && c.writes:
+		c.finish(unknown, err.Error())
+	case err != nil:
+		c.finish(refused, err.Error())
+		if !e.isDocumented(err) {
+			c.fail(plan.TruthfulAnswers, "a valid request must not fail with that error")
 		}
-		e.record(r, string(reply.Value))
+	case kv.DecodeReply(result.Reply, got) != nil || result.Level > level || result.Age < 0:
+		c.fail(plan.TruthfulAnswers, fmt.Sprintf("the result is %.200v", result))
+	default:
+		c.reply(got)
+		if result.Level == server.Stale {
+			c.allowAge(result.Age)
+		}
+		c.pin(uint64(result.Index), true)
 	}
 }
 
-// readState reads a key from the state machine itself, after a barrier.
-func (e embedded) readState() {
-	r := &read{request: e.begin(), key: e.register()}
-	e.process.Bounded("a barrier", e.Timeout(), func(ctx context.Context) {
-		replies := make(chan []byte, 1)
-		var result server.Result
-		err := e.process.Server.Barrier(ctx)
-		if err == nil {
-			err = e.process.Server.State(ctx, func(m replica.StateMachine) { replies <- m.Query(getQuery(r.key), nil) })
-		}
-		if err == nil && len(replies) > 0 {
-			result.Reply = <-replies
-		}
-		e.finishRead(r, server.Linearizable, result, err)
-	})
+// refusals are the errors with which a server may refuse a valid request.
+var refusals = []error{server.ErrNotLeader, server.ErrBusy, server.ErrClosed, server.ErrRemoved, server.ErrDisputed,
+	server.ErrDiverged, context.Canceled, context.DeadlineExceeded}
+
+func (e embedded) isDocumented(err error) bool {
+	refusal, _ := errors.AsType[*server.RefusedError](err)
+	if refusal != nil && refusal.Reason == core.RefusedTooLarge {
+		return e.mayRefuseSize()
+	}
+	return !errors.Is(err, server.ErrUnknown) && slices.ContainsFunc(refusals, func(r error) bool { return errors.Is(err, r) })
 }

@@ -1,199 +1,278 @@
 package kvload
 
 import (
+	"bytes"
 	"context"
 	"fmt"
-	"slices"
+	"io"
+	"math"
 	"sort"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
+// history is the committed log of one cluster, as the states of a store that no server has touched, and the requests of
+// the cluster's clients. The workload's lock guards it.
+type history struct {
+	cluster *serversim.Cluster
+	parent  *history
+
+	states  []*state // the first, and one for each command
+	changes []change // of all states, in order
+	// last is the index of the latest entry of any kind.
+	last uint64
+	// begun is set once the first state is known. That of a restored or recovered cluster comes from a replica.
+	begun bool
+	// restored is the highest index at which a replica's feed of changes has begun.
+	restored uint64
+
+	requests []*request
+	// lock is the one that the users share, or nil.
+	lock *sharedLock
+	// attemptLock is set until a client has taken the lock after all others have stopped.
+	attemptLock func(context.Context) error
+}
+
+// state is the store after the command of a log entry.
+type state struct {
+	index   uint64
+	machine *kv.Machine
+	at      time.Duration // when the first replica began to apply the entry
+	data    []byte
+	command kv.Command // data, decoded
+	changes []change
+}
+
 // change is one change to one key.
 type change struct {
 	index, version uint64
-	key            string
-	value          string // shortened; see brief
-	bytes          int    // of the whole value
+	key, value     string
 	gone           kv.Gone
 }
 
 func (c change) String() string {
-	return fmt.Sprintf("%s=%s%s (version %d, index %d)", c.key, c.value, c.gone, c.version, c.index)
-}
-
-// number returns the number of the write whose value c has, or a counter's value.
-func (c change) number() int {
-	text, _, _ := strings.Cut(strings.TrimPrefix(c.value, "w"), "-")
-	n, _ := strconv.Atoi(text)
-	return n
+	return fmt.Sprintf("%.40q=%.40q%s (version %d, index %d)", c.key, c.value, c.gone, c.version, c.index)
 }
 
 func changeOf(index uint64, c *kv.Change) change {
-	return change{index, c.Version, string(c.Key), brief(string(c.Value)), len(c.Value), c.Gone}
+	return change{index, c.Version, string(c.Key), string(c.Value), c.Gone}
 }
 
-// history is what one cluster's state machines have done. The workload's lock guards it.
-type history struct {
-	cluster *serversim.Cluster
-	parent  *history
-	changes []change        // in order
-	times   []time.Duration // when each was first applied
-	// base is the index of the parent's state that this history began with, if based is set.
-	base     uint64
-	based    bool
-	epoch    uint64   // the index of its fork
-	forked   uint64   // like epoch, but as of the latest entry that was applied
-	restored uint64   // the highest index at which a replica's feed of changes has begun
-	expiring []*write // the acknowledged writes of new keys with a TTL
-	// attemptLock is set until a client has taken the lock after all others have stopped.
-	attemptLock func(context.Context) error
+// recorder is a kv.Observer that collects the changes of one entry.
+type recorder struct {
+	index   uint64
+	changes []change
+}
+
+func (r *recorder) Changed(c kv.Change) { r.changes = append(r.changes, changeOf(r.index, &c)) }
+func (*recorder) Applied(uint64)        {}
+func (*recorder) Restored(uint64)       {}
+
+// query returns the reply of a store to a read.
+func query(m *kv.Machine, c kv.Command) (r kv.Reply) {
+	_ = kv.DecodeReply(m.Query(kv.AppendCommand(nil, &c), nil), &r) // the store has just encoded it
+	return r
+}
+
+func lookUp(m *kv.Machine, key string) kv.Reply {
+	return query(m, kv.Command{Op: kv.OpGet, Key: []byte(key)})
 }
 
 func (l *workload) historyOf(c *serversim.Cluster) *history {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	find := func(c *serversim.Cluster) *history {
-		if i := slices.IndexFunc(l.histories, func(h *history) bool { return h.cluster == c }); i >= 0 {
-			return l.histories[i]
+	h := l.byCluster[c]
+	if h == nil {
+		h = &history{cluster: c, parent: l.byCluster[c.Parent], states: []*state{{machine: kv.New(l.limits)}}}
+		h.begun = h.parent == nil
+		if h.parent != nil {
+			h.last = h.parent.last
 		}
-		return nil
+		l.byCluster[c] = h
+		l.histories = append(l.histories, h)
 	}
-	if find(c) == nil {
-		l.histories = append(l.histories, &history{cluster: c, parent: find(c.Parent)})
-	}
-	return find(c)
+	return h
 }
 
-// from returns the position of the first change at or after an index.
-func (h *history) from(index uint64) int {
+func (h *history) tip() *state { return h.states[len(h.states)-1] }
+
+// stateAt returns the position of the state as of an index, or -1 if the history begins later.
+func (h *history) stateAt(index uint64) int {
+	return sort.Search(len(h.states), func(i int) bool { return h.states[i].index > index }) - 1
+}
+
+// changesFrom returns the position of the first change at or after an index.
+func (h *history) changesFrom(index uint64) int {
 	return sort.Search(len(h.changes), func(i int) bool { return h.changes[i].index >= index })
 }
 
-// stateAt returns the last change, up to an index, of each existing key with a prefix that begins with the cluster's name.
-func (h *history) stateAt(index uint64, prefix string) map[string]change {
-	state := map[string]change{}
-	for _, c := range h.changes {
+// reaches returns when the log has reached a log time, or the latest possible time if it has not.
+func (h *history) reaches(logTime uint64) time.Duration {
+	i := sort.Search(len(h.states), func(i int) bool { return h.states[i].machine.Time() >= logTime })
+	if i == len(h.states) {
+		return math.MaxInt64
+	}
+	return h.states[i].at
+}
+
+// timeOf returns when a change was first applied.
+func (h *history) timeOf(c change) time.Duration { return h.states[h.stateAt(c.index)].at }
+
+// Applying implements serversim.LogReader.
+func (l *workload) Applying(c *serversim.Cluster, entries []core.Entry) {
+	h := l.historyOf(c)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range entries {
+		index := uint64(e.Index)
 		switch {
-		case c.index > index || !strings.HasPrefix(c.key, prefix):
-		case c.gone != "":
-			delete(state, c.key)
-		default:
-			state[c.key] = c
+		case !h.begun || index <= h.states[0].index || index > h.last+1: // a survivor still has its old history
+		case index == h.last+1:
+			h.last = index
+			if e.Kind == core.EntryCommand {
+				l.extend(h, &e)
+			}
+		case e.Kind == core.EntryCommand:
+			known := h.states[h.stateAt(index)]
+			if known.index != index || !bytes.Equal(known.data, e.Data) {
+				l.world.Fail(plan.Agreement, fmt.Sprintf("a replica applies %.80q as entry %d, and another has applied %.80q as entry %d",
+					e.Data, index, known.data, known.index))
+			}
 		}
 	}
-	return state
 }
 
-// inherited returns the changes that the history's first state contained.
-func (h *history) inherited() []change {
-	if h.parent == nil {
+// extend adds the state after the history's next command.
+func (l *workload) extend(h *history, e *core.Entry) {
+	s := &state{index: uint64(e.Index), machine: h.tip().machine.Clone(), at: l.world.Now(), data: bytes.Clone(e.Data)}
+	err := kv.DecodeCommand(s.data, &s.command)
+	if err != nil { // an upgrade, or a command beyond the store's limits
+		s.command = kv.Command{}
+	}
+
+	changes := &recorder{index: s.index}
+	s.machine.Observe(changes)
+	s.machine.Apply(s.index, e.Time, s.data, nil)
+	s.changes = changes.changes
+	l.checkGrowth(h.tip(), s)
+	h.states = append(h.states, s)
+	h.changes = append(h.changes, s.changes...)
+
+	// The model takes the store's clock from the log, so it would follow a wrong one.
+	if s.command.Clock > uint64(time.Now().UnixMilli()) && !l.world.Plan.Has(plan.ClockJump) {
+		l.world.Fail(plan.TimeBounds, fmt.Sprintf("entry %d sets the store's clock to the future: %d", s.index, s.command.Clock))
+	}
+}
+
+// CheckSnapshot implements serversim.Store.
+func (l *workload) CheckSnapshot(c *serversim.Cluster, index core.Index, snapshot io.Reader) error {
+	got := kv.New(l.limits)
+	err := got.Restore(snapshot)
+	if err != nil {
+		return err
+	}
+
+	h := l.historyOf(c)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := h.stateAt(uint64(index))
+	if !h.begun || at < 0 {
 		return nil
 	}
-	all := append(h.parent.inherited(), h.parent.changes...)
-	return slices.DeleteFunc(all, func(c change) bool { return c.index > h.base })
+	want := h.states[at].machine.Clone()
+	if l.world.Plan.Has(plan.Corrupt) {
+		got.Apply(got.Index()+1, got.Time(), rightCommand, nil)
+		want.Apply(want.Index()+1, want.Time(), rightCommand, nil)
+	}
+	if got.Digest() != want.Digest() {
+		return fmt.Errorf("it has revision %d with the keys %.600s, instead of revision %d with %.600s",
+			got.Revision(), contents(got), want.Revision(), contents(want))
+	}
+	return nil
 }
 
-// tap observes one state machine, and checks that it agrees with the others.
+// contents describes the keys that the clients share.
+func contents(m *kv.Machine) (text string) {
+	for _, item := range query(m, kv.Command{Op: kv.OpScanPrefix, Key: []byte(keyPrefix)}).Items {
+		text += fmt.Sprintf("[%.40q=%.40q, version %d, deadline %d]", item.Key, item.Value, item.Version, item.Deadline)
+	}
+	return text
+}
+
+// checkFork checks how a restored or recovered cluster continues its parent.
+func (l *workload) checkFork(h *history) {
+	if h.parent == nil || !h.begun {
+		return
+	}
+
+	first, last := h.states[0].machine, h.parent.tip().machine
+	if first.Revision() <= last.Revision() {
+		l.world.Fail(plan.Forks, fmt.Sprintf("cluster %s begins at revision %d, and its parent has reached %d",
+			h.cluster.Name, first.Revision(), last.Revision()))
+	}
+	if h.cluster.Origin != serversim.Restored { // a survivor also applies entries that were never committed
+		return
+	}
+
+	kept := contents(first)
+	for _, s := range h.parent.states[h.parent.stateBefore(h.cluster.BackupBegan):] {
+		if contents(s.machine) == kept {
+			return
+		}
+	}
+	l.world.Fail(plan.Forks, fmt.Sprintf("cluster %s begins with %.600s, which its parent has not had since the backup began at %.3f s",
+		h.cluster.Name, kept, h.cluster.BackupBegan.Seconds()))
+}
+
+// stateBefore returns the position of the last state that a replica had reached before a time, or else of the first state.
+func (h *history) stateBefore(t time.Duration) int {
+	return max(sort.Search(len(h.states), func(i int) bool { return h.states[i].at >= t })-1, 0)
+}
+
+// tap observes the state machine of one process.
 type tap struct {
+	kv.Observer
 	load    *workload
 	process *serversim.Process
 	machine *kv.Machine
-	history *history
-	next    kv.Observer
-	pending []change
-	applied uint64
 }
 
-func (t *tap) Changed(c kv.Change) {
-	t.pending = append(t.pending, changeOf(0, &c))
-	if string(c.Key) == canary {
-		t.pending[len(t.pending)-1].value = canaryValue
-	}
-	t.next.Changed(c)
-}
+// forkGap is more than a run has entries, and less than the index of a restored or recovered cluster skips.
+const forkGap = 1 << 20
 
 func (t *tap) Restored(index uint64) {
-	t.history = t.load.historyOf(t.process.ClusterAt(index))
-	t.load.mu.Lock()
-	t.history.restored = max(t.history.restored, index)
-	if h := t.history; index > 0 && t.process.Alive() {
-		_, epoch := t.machine.History()
-		// If the first state to be seen is the fork's, the survivor had none of its parent's changes.
-		if !h.based && (h.parent == nil || epoch <= h.parent.epoch) {
-			h.base = index
-		} else if h.parent != nil && len(h.changes) == 0 { // a recovery may go back from the state's file to a snapshot
-			h.base = min(h.base, index)
-		}
-		h.based, h.epoch = true, max(h.epoch, epoch)
-	}
-	t.load.mu.Unlock()
-	t.applied = index
-	t.process.AwaitApply()
-	t.next.Restored(index)
-}
-
-func (t *tap) Applied(index uint64) {
-	for i := range t.pending {
-		t.pending[i].index = index
-	}
 	if t.process.Alive() {
-		t.checkUncommitted(index)
-		t.compare(index)
+		t.noteRestored(t.load.historyOf(t.process.ClusterAt(index)), index)
 	}
-	t.applied, t.pending = index, nil
 	t.process.AwaitApply()
-	t.next.Applied(index)
+	t.Observer.Restored(index)
 }
 
-// checkUncommitted reports a violation if a persistent store applies an entry that its last batch claims to include. A
-// crash between the two would lose that entry, but faults rarely strike in so short a time.
-func (t *tap) checkUncommitted(index uint64) {
-	if committed, _, ok := t.machine.Applied(); ok && index <= committed {
+func (t *tap) noteRestored(h *history, index uint64) {
+	t.load.mu.Lock()
+	defer t.load.mu.Unlock()
+	h.restored = max(h.restored, index)
+
+	// An interrupted recovery forks again, and perhaps from another state.
+	if h.parent != nil && index > h.parent.last+forkGap && (!h.begun || h.last == h.states[0].index) {
+		h.states = []*state{{index: index, machine: t.machine.Clone()}}
+		h.last = index
+		h.begun = true
+	}
+}
+
+// Applied reports a violation if a persistent store applies an entry that its last batch claims to include. A crash between
+// the two would lose that entry, but faults rarely strike in so short a time.
+func (t *tap) Applied(index uint64) {
+	committed, _, persistent := t.machine.Applied()
+	if persistent && index <= committed && t.process.Alive() {
 		t.load.world.Fail(plan.Agreement, fmt.Sprintf("%v applies entry %d after it has committed a batch up to entry %d",
 			t.process, index, committed))
 	}
-}
-
-func (t *tap) compare(index uint64) {
-	l, h := t.load, t.history
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_, epoch := t.machine.History()
-	h.forked = max(h.forked, epoch)
-	h.based = true
-	if h.parent != nil && index <= h.base { // an interrupted recovery applies inherited entries again
-		return
-	}
-	known := h.changes[h.from(t.applied+1):]
-	if len(known) == 0 {
-		h.changes = append(h.changes, t.pending...)
-		h.times = append(h.times, slices.Repeat([]time.Duration{l.world.Now()}, len(t.pending))...)
-		return
-	}
-	known = h.changes[h.from(t.applied+1):h.from(known[0].index+1)]
-	if !slices.Equal(known, t.pending) {
-		l.world.Fail(plan.Agreement, fmt.Sprintf("after index %d, %v has made the changes %v, but a replica had made %v before",
-			t.applied, t.process, t.pending, known))
-	}
-}
-
-// A value is "w", the number of its write, a dash, its length, and padding. A counter's value is a number.
-
-func newValue(number, padding int) string {
-	return fmt.Sprintf("w%d-%d", number, padding) + strings.Repeat(".", padding)
-}
-
-// brief strips the padding of an intact value.
-func brief(value string) string {
-	head := strings.TrimRight(value, ".")
-	if _, length, ok := strings.Cut(head, "-"); ok && length != strconv.Itoa(len(value)-len(head)) {
-		return fmt.Sprintf("damaged(%.20s, %d bytes)", value, len(value))
-	}
-	return head
+	t.process.AwaitApply()
+	t.Observer.Applied(index)
 }

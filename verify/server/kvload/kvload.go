@@ -1,18 +1,28 @@
-// Package kvload is the serversim workload of the key-value store: the HTTP and Redis servers, the Go client, plain
-// HTTP and Redis clients, watches, and locks.
+// Package kvload is the serversim workload of the key-value store. Its clients draw concurrent requests from the whole of four
+// APIs: the methods of server.Server, the Go client, plain HTTP, and the Redis protocol.
 //
-// Every write carries a unique value. The changes that the state machines make therefore say which writes took effect,
-// when and how often, and each answer that a client received is checked against them.
+// One model judges them all. It applies the committed log to a store of its own, and looks for the place in that log at which
+// each request has taken effect: there the model must give the request's answer, and make exactly the entry's changes.
+//
+//	history.go         the states of each cluster, from its log
+//	request.go         what a client has asked, and between which states
+//	trial.go           the sequential model; command.go and redis_commands.go express requests in it
+//	judge.go           the search for the order of the requests
+//	draw.go, user.go   what the clients draw, and when
+//	embedded.go, goclient.go, http*.go, redis.go, watch.go   the protocols
+//
+// Locks, the quota and corruption have clients and checks of their own.
 package kvload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/logqueue"
@@ -26,37 +36,52 @@ import (
 	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
 
+var (
+	_ serversim.Store     = (*workload)(nil)
+	_ serversim.LogReader = (*workload)(nil)
+)
+
 type workload struct {
 	simclient.Operator
-	world  *serversim.World
-	stores sync.Map // from a process to its *corruptible
+	world   *serversim.World
+	limits  kv.Limits
+	tick    time.Duration
+	mix     mix
+	numbers atomic.Int64 // see unique
+	stores  sync.Map     // from a process to its *corruptible
 
 	mu        sync.Mutex
 	histories []*history // one per cluster, oldest first
-	writes    []*write   // by number
-	reads     []*read
-	views     []view
-	callbacks []*callback
+	byCluster map[*serversim.Cluster]*history
 	watchers  []*watcher
-	elections []*election
-	shelves   int
-	tours     int
 }
 
 // New returns the workload for one run.
 func New(w *serversim.World) serversim.Workload {
-	return &workload{Operator: simclient.Operator{World: w}, world: w}
+	l := &workload{Operator: simclient.Operator{World: w}, world: w, limits: kv.DefaultLimits(),
+		tick: cmp.Or(w.Plan.Options.Tick, serversim.DefaultTick), byCluster: map[*serversim.Cluster]*history{}}
+	r := w.NewRandom()
+	l.mix = l.drawMix(r)
+	if w.Plan.Short != "" && !l.hasLocks() {
+		switch r.IntN(3) { // sessions then end between two attempts
+		case 0:
+			l.limits.SessionsMax = 2
+		case 1:
+			l.limits.SessionTicks = uint64(2 + 2*w.CommitTime()/l.tick)
+		}
+	}
+	return l
 }
 
 // Launch implements serversim.Workload. It wires a replica as kvd does.
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
-	machine, engine, err := l.openStore(p, kv.DefaultLimits())
+	machine, engine, err := l.openStore(p, l.limits)
 	if err != nil {
 		p.FailLaunch(err)
 		return nil, nil
 	}
 	changes := kvserver.NewChanges(machine)
-	machine.Observe(&tap{load: l, process: p, machine: machine, history: l.historyOf(p.Cluster), next: changes})
+	machine.Observe(&tap{load: l, process: p, machine: machine, Observer: changes})
 	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
 		options := l.secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
 			QuotaBytes: l.world.Plan.QuotaBytes})
@@ -84,96 +109,95 @@ func (i instance) Serve(*server.Server, *daemon.Setup) (daemon.Frontend, error) 
 
 func (instance) Close() error { return nil }
 
+// steadyUsers is the number of clients that make requests throughout a long plan.
+const steadyUsers = 5
+
 // Clients implements serversim.Workload.
 func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	h := l.historyOf(c)
-	shared := l.newGoClient(ctx, h)
-	if shared == nil {
+	clients := l.newGoClients(ctx, c)
+	if clients == nil {
 		return
 	}
-	if l.world.Plan.Short != "" {
-		l.startVolleys(ctx, h, shared)
-		return
-	}
-	l.readInherited(h)
-	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
-		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests(), (*user).redisResendable,
-		(*user).tour} {
-		l.startUser(ctx, h, run, l.world.Pause)
-	}
-	if l.world.Plan.Dense {
-		l.startCrowd(ctx, h, shared)
-	}
-	l.startWatchers(h, shared)
-	l.startLocks(ctx, h)
-	l.startElection(ctx, h, shared)
-}
 
-// startVolleys starts the clients of a short plan.
-func (l *workload) startVolleys(ctx context.Context, h *history, shared *goClient) {
-	requests := map[plan.Protocol][]func(*user){
-		plan.ServerProtocol: {(*user).embeddedRequest},
-		plan.HTTPProtocol:   {shared.request, (*user).httpRequest},
-		plan.RedisProtocol:  {(*user).redisRequest},
-	}[l.world.Plan.Short]
-	if l.world.Plan.Short == plan.HTTPProtocol {
-		l.startWatchers(h, shared)
+	if l.hasSharedLock() {
+		l.startSharedLock(h, clients.shared)
 	}
-	l.world.Volleys(ctx, func(r *rand.Rand) {
-		u := l.newUser(h, "")
+	if l.hasContest() {
+		l.startContest(ctx, h)
+	}
+	l.world.Volleys(ctx, func(*rand.Rand) {
+		u := l.newUser(h, clients, "")
 		defer u.Disconnect()
-		for range 2 {
-			requests[r.IntN(len(requests))](u)
-		}
+		u.visit()
 	})
-}
-
-// startUser starts a client that makes a request after each pause.
-func (l *workload) startUser(ctx context.Context, h *history, run func(*user), pause func(*rand.Rand) time.Duration) {
-	u := l.newUser(h, "")
-	u.Go(ctx, pause, func() { run(u) }, func() { u.readExpiring(u.recentExpiring()) })
-}
-
-// startCrowd starts clients of all protocols that send their requests at the same moments, until the plan's end.
-func (l *workload) startCrowd(ctx context.Context, h *history, shared *goClient) {
-	const interval = 800 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, l.world.Plan.Duration)
-	context.AfterFunc(ctx, cancel)
-	together := func(r *rand.Rand) time.Duration {
-		return interval - l.world.Now()%interval + time.Duration(r.Int64N(2)*r.Int64N(int64(l.world.Plan.SyncTime)+1))
-	}
-	for range 4 {
-		for _, run := range []func(*user){shared.request, (*user).httpRequest, (*user).redisRequest, (*user).redisRequest,
-			(*user).embeddedRequest, (*user).embeddedRequest} {
-			l.startUser(ctx, h, run, together)
+	short := l.world.Plan.Short
+	if short == "" {
+		for range steadyUsers {
+			u := l.newUser(h, clients, "")
+			u.Go(ctx, l.world.Pause, u.visit, u.read)
 		}
 	}
-}
-
-// readInherited reads the latest keys with a TTL that a restored or recovered cluster may have from its parent.
-func (l *workload) readInherited(h *history) {
-	l.mu.Lock()
-	keys := slices.DeleteFunc(h.inherited(), func(c change) bool { return !isKind(c.key, expiring) || c.gone != "" })
-	l.mu.Unlock()
-	u := l.newUser(h, "the operator")
-	defer u.Disconnect()
-	ctx, cancel := context.WithTimeout(l.world.Context(), time.Second)
-	defer cancel()
-	for _, c := range keys[max(0, len(keys)-3):] {
-		_ = u.httpRead(ctx, u.Slot(), c.key, "")
+	if short == "" || short == plan.HTTPProtocol {
+		l.startWatchers(h, clients)
 	}
 }
 
 // Probe implements serversim.Workload.
 func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
-	u := l.newUser(l.historyOf(p.Cluster), fmt.Sprint("probe at ", p))
-	u.Patient = true
+	u := l.newPatientUser(p, fmt.Sprint("a probe at ", p))
 	defer u.Disconnect()
-	key := u.register()
-	w := u.newWrite(key)
-	u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value)
-	if w.outcome != acknowledged && !w.overQuota {
-		return errors.New("PUT: " + w.answer)
+	put, _ := u.putFirstKey(ctx, 0)
+	err := put.failure()
+	if err != nil {
+		return err
 	}
-	return u.httpRead(ctx, p.Slot, key, "")
+
+	get := u.beginCommand("", kv.Command{Op: kv.OpGet, Key: []byte(firstKey)})
+	get.project = asInJSON
+	u.exchange(ctx, get, httpRequest{method: http.MethodGet, path: "/v1/kv/" + firstKey})
+	return get.failure()
+}
+
+// Fill implements serversim.Store, with a transaction whose long condition fails.
+func (*workload) Fill(ctx context.Context, p *serversim.Process, bytes int) error {
+	_, err := p.Server.Submit(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn,
+		Conditions: []kv.Condition{{Kind: kv.ConditionValue, Key: []byte("absent"), Value: make([]byte, bytes)}}}))
+	return err
+}
+
+// Settled implements serversim.Workload.
+func (l *workload) Settled(c *serversim.Cluster) error {
+	h := l.historyOf(c)
+	err := l.caughtUp(h)
+	if err != nil {
+		return err
+	}
+	return l.takeFreeLock(h) // last, because its writes would hide whatever waits for the next entry
+}
+
+// caughtUp returns nil once the keys with a brief time to live have expired, and all clients have been notified.
+func (l *workload) caughtUp(h *history) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m := h.tip().machine
+	for _, key := range l.mix.keys {
+		deadline := lookUp(m, key).Deadline
+		end, absolute := kv.UnixDeadline(deadline)
+		brief := isRelative(deadline) && l.durationOf(deadline-m.Time()) < longLifeMin
+		if brief || (absolute && time.Until(time.UnixMilli(end)) < longLifeMin) {
+			return fmt.Errorf("the key %.40q has not expired", key)
+		}
+	}
+
+	var problems []error
+	for _, w := range l.watchers {
+		if w.history == h {
+			problems = append(problems, w.caughtUp())
+		}
+	}
+	if h.lock != nil {
+		problems = append(problems, h.lock.caughtUp())
+	}
+	return errors.Join(problems...)
 }

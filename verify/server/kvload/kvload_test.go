@@ -3,7 +3,6 @@ package kvload
 import (
 	"bytes"
 	"context"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -79,14 +77,24 @@ func (d deaf) Apply(index, now uint64, command, reply []byte) []byte {
 	return d.Machine.Apply(index, now, command, reply)
 }
 
+// boastful adds one to the version in each reply to a command.
+type boastful struct{ *kv.Machine }
+
+func (b boastful) Apply(index, now uint64, command, reply []byte) []byte {
+	var r kv.Reply
+	_ = kv.DecodeReply(b.Machine.Apply(index, now, command, nil), &r)
+	r.Version++
+	return kv.AppendReply(reply, &r)
+}
+
 func TestViolationsAreReported(t *testing.T) {
 	for want, wrap := range map[plan.Property]func(*serversim.Process, replica.StateMachine) replica.StateMachine{
-		plan.TruthfulAnswers: func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
-			return deaf{m.(*kv.Machine), "A/t"}
+		plan.ExactlyOnce: func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
+			return boastful{m.(*kv.Machine)}
 		},
 		plan.Agreement: func(p *serversim.Process, m replica.StateMachine) replica.StateMachine {
 			if p.Slot == 0 {
-				return deaf{m.(*kv.Machine), "A/r"}
+				return deaf{m.(*kv.Machine), firstKey}
 			}
 			return m
 		},
@@ -104,39 +112,6 @@ func TestViolationsAreReported(t *testing.T) {
 		r := serversim.Run(t, planWith(), func(w *serversim.World) serversim.Workload { return faulty{New(w).(*workload), wrap} }, &timeline)
 		if r.Property != want {
 			t.Errorf("want a violation of %s, got %+v", want, r)
-		}
-	}
-}
-
-// scripted is the workload with a given history of one register.
-type scripted struct {
-	*workload
-	ops []operation
-}
-
-func (s scripted) Check() plan.Requests {
-	(&judge{workload: s.workload}).checkRegister(s.ops)
-	return plan.Requests{}
-}
-
-// A write is acknowledged at 2 s, and a read misses it.
-func TestReadThatMissesAWrite(t *testing.T) {
-	for _, c := range []struct {
-		called time.Duration
-		stale  bool
-		want   plan.Property
-	}{{time.Second, false, ""}, {3 * time.Second, false, plan.Linearizability}, {3 * time.Second, true, plan.TimeBounds}} {
-		ops := []operation{
-			{called: time.Second, done: 2 * time.Second, point: 1, request: &write{}, output: linearizability.Done(true),
-				input: linearizability.RegisterCall{Op: linearizability.RegisterWrite, A: "w1"}},
-			{called: c.called, done: 4 * time.Second, stale: c.stale, request: &read{}, output: linearizability.Found("", false),
-				input: linearizability.RegisterCall{Op: linearizability.RegisterRead}},
-		}
-		p := planWith()
-		p.Duration = 0
-		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return scripted{New(w).(*workload), ops} }, io.Discard)
-		if r.Property != c.want {
-			t.Errorf("a read from %v on, stale %t: got %q, want %q", c.called, c.stale, r.Property, c.want)
 		}
 	}
 }

@@ -20,15 +20,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
 
-func isLock(key string) bool {
-	return strings.HasPrefix(key, caller.LockKeyPrefix) || strings.HasPrefix(key, kvapi.TicketPrefix)
+// isOpaque reports whether a key is written by clients with checks of their own, so that no request need explain its changes.
+func isOpaque(key string) bool {
+	return strings.HasPrefix(key, caller.LockKeyPrefix) || strings.HasPrefix(key, kvapi.TicketPrefix) || key == canary
 }
 
-// startLocks lets clients contend for locks in every third run. The other runs keep their idle periods.
-func (l *workload) startLocks(ctx context.Context, h *history) {
-	if l.world.Plan.Seed%3 != 0 {
-		return
-	}
+// hasContest and hasSharedLock each hold for a third of the runs that could have one. The others keep their idle periods.
+func (l *workload) hasContest() bool { return l.world.Plan.Short == "" && l.world.Plan.Seed%3 == 0 }
+
+func (l *workload) hasSharedLock() bool {
+	p := l.world.Plan
+	return (p.Short == "" || p.Short == plan.HTTPProtocol) && p.Seed%3 == 1
+}
+
+func (l *workload) hasLocks() bool { return l.hasContest() || l.hasSharedLock() }
+
+// startContest lets clients contend for locks.
+func (l *workload) startContest(ctx context.Context, h *history) {
 	random := l.world.NewRandom()
 	contest := &caller.Contest{
 		Name: h.cluster.Name, TTL: time.Duration(500+random.IntN(1500)) * time.Millisecond,
@@ -36,7 +44,7 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		NewClient: func(dial caller.DialFunc) (*client.Client, error) {
 			return client.New(client.Config(l.world.ClientConfig(dial, simclient.Addresses()...)))
 		},
-		NewRedis: func() *respclient.Conn { return &l.newUser(h, "").Redis },
+		NewRedis: func() *respclient.Conn { return &l.newUser(h, nil, "").Redis },
 		Pause: func(ctx context.Context) bool {
 			for serversim.Sleep(ctx, 2*l.world.Pause(l.world.NewRandom())) && !h.cluster.Ended() {
 				if !l.world.ReadOnly() {
@@ -59,7 +67,7 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		for err == nil && ctx.Err() == nil && !h.cluster.Ended() {
 			active, cancel := l.world.UntilIdle(ctx)
 			var rival sync.WaitGroup
-			rival.Go(func() { jumpQueue(active, contest) })
+			rival.Go(func() { keepJumping(active, contest) })
 			err = contest.Run(active)
 			cancel()
 			rival.Wait()
@@ -67,40 +75,43 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		violation := contest.Check()
 		l.world.Logf("locks: %d native holds, %d of them lost, and %d through Redis", contest.Native.Len(),
 			contest.Lost.Load(), contest.Redis.Len())
-		if err := errors.Join(err, violation, l.checkOrder(h, contest), l.checkTakeovers(h, contest)); err != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		err = errors.Join(err, violation, h.checkLock(contest.NativeKey(), contest.TTL, contest.Native.Holds()))
+		if err != nil {
 			l.world.Fail(plan.MutualExclusion, err.Error())
 		}
 	})
 }
 
-// jumpQueue ignores the queue, and tries to take the native lock as soon as it is released. Its write then races with the
-// first waiter, which the same release has woken. It ignores errors, because checkTakeovers reads the state's changes.
-func jumpQueue(ctx context.Context, contest *caller.Contest) {
+// keepJumping jumps the queue of the contest's native lock until ctx is done.
+func keepJumping(ctx context.Context, contest *caller.Contest) {
 	c, err := contest.NewClient(contest.Dial)
 	if err != nil {
 		return // Contest.Run reports the same error
 	}
 	defer c.Close()
-
-	key := []byte(contest.NativeKey())
-	attempt := func() {
-		ctx, cancel := context.WithTimeout(ctx, contest.TTL)
-		defer cancel()
-		holder, err := c.Do(ctx, &kv.Command{Op: kv.OpGet, Key: key})
-		if err != nil || holder.Version == 0 {
-			return
-		}
-		for change, err := range c.Watch(ctx, client.WatchOptions{Key: string(key), From: holder.Index + 1}) {
-			if err != nil || change.Gone != "" {
-				break
-			}
-		}
-		value := fmt.Appendf(nil, "%016x%016x ", rand.Uint64(), rand.Uint64())
-		_, _ = c.DoFor(ctx, &kv.Command{Op: kv.OpCompareAndSet, Key: key, Value: value}, contest.TTL/5)
-	}
 	for contest.Pause(ctx) {
-		attempt()
+		jumpQueue(ctx, c, contest.NativeKey(), contest.TTL)
 	}
+}
+
+// jumpQueue ignores the queue, and tries to take a lock as soon as it is released. Its write then races with the first waiter,
+// which the same release has woken. It ignores errors, because checkTakeovers reads the state's changes.
+func jumpQueue(ctx context.Context, c *client.Client, key string, ttl time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, ttl)
+	defer cancel()
+	holder, err := c.Do(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)})
+	if err != nil || holder.Version == 0 {
+		return
+	}
+	for change, err := range c.Watch(ctx, client.WatchOptions{Key: key, From: holder.Index + 1}) {
+		if err != nil || change.Gone != "" {
+			break
+		}
+	}
+	value := fmt.Appendf(nil, "%016x%016x ", rand.Uint64(), rand.Uint64())
+	_, _ = c.DoFor(ctx, &kv.Command{Op: kv.OpCompareAndSet, Key: []byte(key), Value: value}, ttl/5)
 }
 
 // takeFreeLock returns nil once a client has taken the lock that the others have abandoned.
@@ -124,12 +135,32 @@ func (l *workload) takeFreeLock(h *history) error {
 	return nil
 }
 
-// checkTakeovers checks that the native lock passes to another holder only after its key was deleted or has expired. The
-// key's value identifies the holder. The ledger misses a takeover if the first holder never learns that it had the lock.
-func (l *workload) checkTakeovers(h *history, contest *caller.Contest) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	name := contest.NativeKey()
+// checkLock compares the holds of a lock with the log. The caller holds the workload's lock.
+func (h *history) checkLock(name string, ttl time.Duration, holds []caller.Hold) error {
+	return errors.Join(h.checkHolds(name, ttl, holds), h.checkTakeovers(name), h.checkOrder(name, holds))
+}
+
+// checkHolds checks that the store has had each holder's key for as long as its context was live, and that the key could not
+// have expired until a fifth of the TTL later, less the drift of the clocks. Unlike an overlap, that needs no second holder.
+func (h *history) checkHolds(name string, ttl time.Duration, holds []caller.Hold) error {
+	for _, hold := range holds {
+		acquired := slices.IndexFunc(h.changes, func(c change) bool { return c.key == name && c.version == hold.Token && c.gone == "" })
+		key := lookUp(h.states[h.stateBefore(hold.Until+1)].machine, name)
+		switch {
+		case acquired < 0:
+			return fmt.Errorf("%v has a token that is no version of the lock", hold)
+		case string(key.Value) != h.changes[acquired].value:
+			return fmt.Errorf("%v has outlasted its key, which then was %q", hold, key.Value)
+		case key.Deadline == 0 || h.reaches(key.Deadline) < hold.Until+ttl/6:
+			return fmt.Errorf("%v has a TTL of %v, but its key was to expire at %v", hold, ttl, h.reaches(key.Deadline))
+		}
+	}
+	return nil
+}
+
+// checkTakeovers checks that a lock passes to another holder only after its key was deleted or has expired. The key's value
+// identifies the holder. The holds miss a takeover if the first holder never learns that it had the lock.
+func (h *history) checkTakeovers(name string) error {
 	var previous *change
 	for i := range h.changes {
 		c := &h.changes[i]
@@ -147,14 +178,11 @@ func (l *workload) checkTakeovers(h *history, contest *caller.Contest) error {
 }
 
 // checkOrder checks that no client has overtaken a waiter whose ticket was in the queue before the client arrived.
-func (l *workload) checkOrder(h *history, contest *caller.Contest) error {
+func (h *history) checkOrder(name string, all []caller.Hold) error {
 	holds := map[uint64]caller.Hold{}
-	for _, hold := range contest.Native.Holds() {
+	for _, hold := range all {
 		holds[hold.Token] = hold
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	name := contest.NativeKey()
 	queue := string(kvapi.LockQueue([]byte(name)))
 	type ticket struct {
 		key    string
@@ -162,7 +190,6 @@ func (l *workload) checkOrder(h *history, contest *caller.Contest) error {
 		called bool
 	}
 	var waiting []ticket
-	served, called := 0, 0
 	for i, c := range h.changes {
 		at := slices.IndexFunc(waiting, func(t ticket) bool { return t.key == c.key })
 		switch hold := holds[c.version]; {
@@ -170,11 +197,8 @@ func (l *workload) checkOrder(h *history, contest *caller.Contest) error {
 			waiting = slices.Delete(waiting, at, at+1)
 		case at >= 0:
 			waiting[at].called = c.value[0] == kvapi.TicketCalled
-			if waiting[at].called {
-				called++
-			}
 		case c.gone == "" && strings.HasPrefix(c.key, queue):
-			waiting = append(waiting, ticket{key: c.key, since: h.times[i]})
+			waiting = append(waiting, ticket{key: c.key, since: h.timeOf(c)})
 		case c.gone == "" && c.key == name && hold.Asked != 0:
 			for _, t := range waiting {
 				// A called ticket may have expired, although no entry has removed it yet.
@@ -184,9 +208,7 @@ func (l *workload) checkOrder(h *history, contest *caller.Contest) error {
 						hold, hold.Asked.Seconds(), t.key, t.since.Seconds())
 				}
 			}
-			served += min(len(waiting), 1)
 		}
 	}
-	l.world.Logf("locks: %d holds from the queue, and %d called tickets", served, called)
 	return nil
 }

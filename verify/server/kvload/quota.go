@@ -15,85 +15,86 @@ import (
 
 var _ serversim.Limited = (*workload)(nil)
 
+// ballastPrefix begins the keys that fill the quota.
+const ballastPrefix = "ballast/"
+
 // Grow implements serversim.Limited.
 func (l *workload) Grow(ctx context.Context, p *serversim.Process, bytes int) (fits bool, err error) {
-	u := l.newUser(l.historyOf(p.Cluster), "the operator")
-	w := u.newPaddedWrite(bytes)
-	w.keys = []string{u.key(ballast, w.number)}
-	err = l.WithClient(p, func(c *client.Client) (err error) {
-		w.version, err = c.Put(ctx, w.keys[0], []byte(w.value))
-		return err
-	})
-	u.finishWith(w, fmt.Sprint("version ", w.version), err)
-	if failure, _ := errors.AsType[*client.StatusError](err); failure != nil && failure.Status == kv.StatusFull {
-		return false, nil
-	}
-	return err == nil, err
+	u := l.newUser(l.historyOf(p.Cluster), nil, "the operator")
+	c := u.operate(ctx, p, kv.Command{Op: kv.OpPut, Key: fmt.Append(nil, ballastPrefix, l.unique()), Value: []byte(u.padded(bytes))})
+	return c.outcome == acknowledged, c.failure()
 }
 
 // Shrink implements serversim.Limited.
 func (l *workload) Shrink(ctx context.Context, p *serversim.Process) error {
-	return l.WithClient(p, func(c *client.Client) error {
-		prefix := []byte(p.Cluster.Name + ballast)
-		r, err := c.Do(ctx, &kv.Command{Op: kv.OpDeleteRange, Key: prefix, End: kv.PrefixEnd(prefix)})
-		if err != nil {
-			return err
-		}
-		return r.Err()
+	u := l.newUser(l.historyOf(p.Cluster), nil, "the operator")
+	prefix := []byte(ballastPrefix)
+	return u.operate(ctx, p, kv.Command{Op: kv.OpDeleteRange, Key: prefix, End: kv.PrefixEnd(prefix)}).failure()
+}
+
+// operate executes a command with the operator's Go client.
+func (u *user) operate(ctx context.Context, p *serversim.Process, command kv.Command) *commandCall {
+	c := u.beginCommand("Do", command)
+	err := u.WithClient(p, func(through *client.Client) error {
+		u.do(ctx, through, c, 0, 0)
+		return nil
 	})
+	if err != nil {
+		c.failed(err)
+	}
+	return c
+}
+
+// failure returns nil if the store has served a request, or has refused it because it is full.
+func (r *request) failure() error {
+	if r.outcome == acknowledged || r.quotaBytes > 0 {
+		return nil
+	}
+	return errors.New(r.String())
 }
 
 // lockReserveBytes is how far native locks and their waiters may exceed the quota.
 const lockReserveBytes = 1 << 20
 
-func usesReserve(c change) bool {
-	_, _, lock := kvapi.SplitLock([]byte(c.value))
-	return lock || kvapi.IsTicket([]byte(c.key))
+// checkGrowth checks that an entry has not grown the store beyond its quota.
+func (l *workload) checkGrowth(before, after *state) {
+	quota := l.world.Plan.QuotaBytes
+	ordinary := func(c change) bool {
+		_, _, lock := kvapi.SplitLock([]byte(c.value))
+		return c.gone == "" && !lock && !kvapi.IsTicket([]byte(c.key))
+	}
+	if quota == 0 {
+		return
+	}
+	if !slices.ContainsFunc(after.changes, ordinary) {
+		quota += lockReserveBytes
+	}
+
+	from, to := before.machine.StateBytes(), after.machine.StateBytes()
+	if to > max(from, quota) {
+		l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the changes %v have grown the store from %d to %d bytes, and its quota is %d",
+			after.changes, from, to, l.world.Plan.QuotaBytes))
+	}
 }
 
-// checkQuota checks that no entry has grown the store beyond its quota, and that the store was nearly full whenever a
-// write was refused for that reason.
-func (j *judge) checkQuota() {
-	quota, h := int(j.world.Plan.QuotaBytes), j.history
-	inherited, sizes := h.inherited(), map[string]int{}
-	var totals []int // before each of the history's own changes, and after the last
-	total := 0
-	for i, c := range append(inherited, h.changes...) {
-		if i >= len(inherited) {
-			totals = append(totals, total)
-		}
-		size := len(c.key) + c.bytes + kv.KeyOverheadBytes
-		if c.gone != "" {
-			size = 0
-		}
-		total, sizes[c.key] = total+size-sizes[c.key], size
+// checkQuotaRefusal checks that the store was nearly full if a write was refused for that reason.
+func (l *workload) checkQuotaRefusal(r *request) {
+	h := r.history
+	if r.quotaBytes == 0 || r.outcome != refused || h.cluster.Ended() {
+		return
 	}
-	totals = append(totals, total)
-	for i := 0; quota > 0 && i < len(h.changes); {
-		next := h.from(h.changes[i].index + 1)
-		limit := quota + lockReserveBytes
-		if slices.ContainsFunc(h.changes[i:next], func(c change) bool { return c.gone == "" && !usesReserve(c) }) {
-			limit = quota
+
+	// The request may have copied the largest value, and a Redis command counts together with its pipeline.
+	size, largest := 0, 0
+	for _, s := range h.states[r.first.before() : h.stateBefore(r.ended+1)+1] {
+		size = max(size, int(s.machine.StateBytes()))
+		for _, key := range l.mix.keys {
+			largest = max(largest, len(key)+len(lookUp(s.machine, key).Value))
 		}
-		if totals[next] > max(totals[i], limit) {
-			j.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the changes %v have grown the store from %d to %d bytes, and its quota is %d",
-				h.changes[i:next], totals[i], totals[next], quota))
-		}
-		i = next
 	}
-	for _, w := range j.writes {
-		if w.history != h || w.late || w.outcome != refused || !w.overQuota {
-			continue
-		}
-		largest := 0
-		for i, total := range totals {
-			if (i == 0 || h.times[i-1] <= w.done) && (i == len(h.times) || h.times[i] >= w.called) {
-				largest = max(largest, total)
-			}
-		}
-		const others = 1 << 10 // the rest of its transaction or pipeline
-		if quota == 0 || largest+len(w.keys)*(len(w.value)+kv.KeyOverheadBytes)+others < quota {
-			j.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe store had at most %d bytes, and its quota is %d", w, largest, quota))
-		}
+	const others = 1 << 10
+	quota := int(l.world.Plan.QuotaBytes)
+	if quota == 0 || size+r.quotaBytes+3*largest+others < quota {
+		r.fail(plan.TruthfulAnswers, fmt.Sprintf("the store had at most %d bytes, and its quota is %d", size, quota))
 	}
 }

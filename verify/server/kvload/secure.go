@@ -30,10 +30,8 @@ func (l *workload) secure(p *serversim.Process, o kvserver.Options) kvserver.Opt
 	return o
 }
 
-// Forbidden implements serversim.Guarded.
-func (l *workload) Forbidden(c *serversim.Cluster) serversim.Write {
-	u := l.newUser(l.historyOf(c), "a client without a valid token")
-	w := u.newPaddedWrite(0, u.register())
-	u.finish(w, refused, "none but a refusal is allowed")
-	return serversim.Write{Method: http.MethodPut, Path: "/v1/kv/" + w.keys[0], Body: w.value, Redis: fmt.Sprint("SET ", w.keys[0], " ", w.value)}
+// Forbidden implements serversim.Guarded. The judge would find no request for its effect.
+func (l *workload) Forbidden(*serversim.Cluster) serversim.Write {
+	value := fmt.Sprint("forbidden-", l.unique())
+	return serversim.Write{Method: http.MethodPut, Path: "/v1/kv/" + firstKey, Body: value, Redis: fmt.Sprint("SET ", firstKey, " ", value)}
 }

@@ -2,209 +2,220 @@ package kvload
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
-
-const (
-	unknown      = caller.Unknown
-	acknowledged = caller.Acknowledged
-	refused      = caller.Refused
-)
-
-// request is the common part of reads and writes.
-type request struct {
-	history      *history
-	client       string
-	called, done time.Duration
-	answer       string
-	// late is set if the cluster had ended by the time of the answer, which may then come from its successor.
-	late bool
-}
-
-func (r *request) describe(what string) string {
-	return fmt.Sprintf("%s by %s, from %.3f to %.3f s, answer: %s", what, r.client, r.called.Seconds(), r.done.Seconds(), r.answer)
-}
-
-// write sets keys to a unique value, or adds a unique amount to a counter.
-type write struct {
-	request
-	number  int
-	keys    []string
-	value   string // empty for an increment by number
-	outcome caller.Outcome
-	// overQuota is set if the latest answer has blamed the quota.
-	overQuota bool
-	// index, version and sum are from the answer, or zero.
-	index   uint64
-	version uint64
-	sum     int64
-	ttl     time.Duration
-	// absolute is set if the key expires at a time of day, and not after a duration in which the cluster runs.
-	absolute bool
-	// guards are reads whose keys must not have changed when the write takes effect.
-	guards []*read
-	// after is an earlier write in the same pipeline.
-	after *write
-}
-
-func (w *write) String() string { return w.describe(fmt.Sprintf("write w%d to %v", w.number, w.keys)) }
-
-// read is a completed read of one key or, if key is empty, a backup.
-type read struct {
-	request
-	key     string
-	value   string // as brief returns it, or "" if the key was absent
-	version uint64 // or zero
-	index   uint64 // of the state that answered, or zero
-	// age is how old the state may be, and lives how much longer the key is promised to exist.
-	age, lives time.Duration
-	// after is an earlier write of the key in the same pipeline.
-	after *write
-}
-
-func (r *read) String() string { return r.describe("read of " + cmp.Or(r.key, "a backup")) }
 
 // user is one client, which makes one request at a time.
 type user struct {
 	*workload
 	*simclient.Client
-	history *history
-	session string
-	serial  int
+	history   *history
+	goClients *goClients
+
+	// The members of a crowd have these in common: a replica, a key, and the length of their values unless that is zero.
+	slot    int
+	focus   string
+	padding int
+	// together, unless it is nil, waits until all members of the crowd are ready to send.
+	together func()
+
+	// expiry is when the latest brief time to live that the user has drawn will end, or zero.
+	expiry time.Duration
 }
 
-func (l *workload) newUser(h *history, name string) *user {
-	return &user{workload: l, Client: simclient.New(l.world, h.cluster, name), history: h}
+func (l *workload) newUser(h *history, clients *goClients, name string) *user {
+	return &user{workload: l, Client: simclient.New(l.world, h.cluster, name), history: h, goClients: clients, focus: firstKey}
 }
 
-// Keys begin with their cluster's name and a letter for their kind.
-const (
-	registers = "/r"
-	counters  = "/c"
-	expiring  = "/t"
-	updated   = "/u" // created without a TTL, and given one by a conditional write
-	flickers  = "/f" // set and deleted all the time
-	shelved   = "/s" // see shelf
-	ballast   = "/b" // they fill the quota
-)
-
-const registerCount = 4
-
-// ageUnknown is the age of a stale read that promises none.
-const ageUnknown = 1 << 40 * time.Millisecond
-
-// isOpaque reports whether a key's values do not name their writes.
-func isOpaque(key string) bool {
-	return isLock(key) || isKind(key, shelved) || key == canary || strings.HasPrefix(key, tourPrefix)
+// A kind is a way to make a request, or a few that belong together.
+type kind struct {
+	request func(*user)
+	// crowdMax bounds the clients that make it at once. Redis clients share entries, whose order the judge must search for.
+	crowdMax int
 }
 
-func (u *user) key(kind string, n int) string { return fmt.Sprint(u.history.cluster.Name, kind, n) }
-func (u *user) register() string              { return u.key(registers, u.Random.IntN(registerCount)) }
-func (u *user) counter() string               { return u.key(counters, 0) }
-
-// isKind looks only at the first slash, because the rest of a key may be any bytes.
-func isKind(key, kind string) bool {
-	slash := strings.IndexByte(key, '/')
-	return slash >= 0 && strings.HasPrefix(key[slash:], kind)
+// kinds has the kinds of each protocol. The first is in every mix.
+var kinds = map[plan.Protocol][]kind{
+	plan.ServerProtocol: {
+		{(*user).submit, 12}, {(*user).propose, 12}, {(*user).proposeAsync, 4}, {(*user).embeddedRead, 8},
+	},
+	plan.HTTPProtocol: {
+		{(*user).clientWrite, 14}, {(*user).clientWrite, 14}, {(*user).clientRead, 14}, {(*user).clientCall, 4},
+		{(*user).clientSession, 2}, {(*user).clientRarity, 2},
+		{(*user).httpWrite, 4}, {(*user).conditionalWrite, 4}, {(*user).httpRead, 4}, {(*user).httpSession, 2},
+		{(*user).httpTransaction, 3}, {(*user).httpRarity, 1},
+	},
+	plan.RedisProtocol: {
+		{(*user).redisPipeline, 5}, {(*user).redisWrite, 6}, {(*user).redisScripts, 4}, {(*user).redisWatch, 3},
+		{(*user).redisTransaction, 3}, {(*user).redisSession, 2}, {(*user).redisRarity, 2},
+	},
 }
 
-// twoRegisters returns distinct keys, in order.
-func (u *user) twoRegisters() []string {
-	return []string{u.key(registers, u.Random.IntN(2)), u.key(registers, 2+u.Random.IntN(2))}
-}
-
-// guarded returns a key for a conditional write.
-func (u *user) guarded() string {
-	if u.Random.IntN(2) == 0 && u.promises(checkedVersion) {
-		return u.key(flickers, 0)
+// visit makes a request, alone or in a crowd, and then reads at any replica what has become of it.
+func (u *user) visit() {
+	k := pick(u.Random, u.mix.kinds...)
+	u.focus = pick(u.Random, u.mix.keys...)
+	u.slot = u.Slot()
+	u.expiry = 0
+	if u.oneIn(u.mix.crowdOdds) {
+		u.crowd(k)
+	} else {
+		k.request(u)
 	}
-	return u.register()
-}
 
-// readable returns a key to read.
-func (u *user) readable() string {
-	switch n := u.Random.IntN(4); {
-	case n == 0:
-		return u.recentExpiring()
-	case n == 1:
-		return u.counter()
+	if wait := u.expiry - u.world.Now(); wait > 0 && u.oneIn(2) {
+		serversim.Sleep(u.world.Context(), wait+time.Duration(u.Random.Int64N(int64(6*u.tick)))-2*u.tick)
 	}
-	return u.register()
-}
-
-// recentExpiring returns one of the latest keys with a TTL, if there is one.
-func (u *user) recentExpiring() string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	all := u.history.expiring
-	if len(all) == 0 {
-		return u.register()
+	if (u.world.Plan.Short != "" || u.expiry != 0) && !u.world.Idle() {
+		u.read()
 	}
-	return all[len(all)-1-u.Random.IntN(min(len(all), 4))].keys[0]
 }
 
-func (u *user) begin() request {
-	return request{history: u.history, client: u.Name, called: u.world.Now()}
+// read makes a read at any replica, through a protocol of the plan.
+func (u *user) read() {
+	u.slot = u.Slot()
+	switch cmp.Or(u.world.Plan.Short, pick(u.Random, plan.ServerProtocol, plan.HTTPProtocol, plan.RedisProtocol)) {
+	case plan.ServerProtocol:
+		u.embeddedRead()
+	case plan.HTTPProtocol:
+		pick(u.Random, u.httpRead, u.clientRead)()
+	default:
+		u.redisRead()
+	}
 }
 
-func (r *request) end(w *serversim.World, answer string) {
-	r.done, r.answer, r.late = w.Now(), fmt.Sprintf("%.200s", answer), r.history.cluster.Ended()
-}
-
-// newWrite records that a write is about to be sent.
-func (u *user) newWrite(keys ...string) *write {
+// crowd lets several clients make requests of one kind at once, so that they share batches and entries, and fill queues.
+func (u *user) crowd(k kind) {
 	padding := 0
-	if u.world.Plan.Large && u.Random.IntN(8) == 0 {
-		padding = 1 << (10 + u.Random.IntN(7)) * 5 / 4
+	if u.world.Plan.Large && u.world.Plan.Short == "" && u.oneIn(6) {
+		padding = 128 << 10 // together they exceed the log's memory
 	}
-	return u.newPaddedWrite(padding, keys...)
-}
+	size := k.crowdMax - u.Random.IntN(k.crowdMax/2+1)
+	sameReplica, sameKey := !u.oneIn(4), u.oneIn(2)
+	spread := pick(u.Random, 0, 0, u.world.Plan.SyncTime, u.world.CommitTime())
 
-func (u *user) newPaddedWrite(padding int, keys ...string) *write {
-	w := &write{request: u.begin(), keys: slices.Clone(keys)}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.writes = append(u.writes, w)
-	w.number = len(u.writes)
-	if len(keys) == 0 || !isKind(keys[0], counters) {
-		w.value = newValue(w.number, padding)
+	var ready, done sync.WaitGroup
+	ready.Add(size)
+	for range size {
+		member := u.newUser(u.history, u.goClients, "")
+		member.slot = u.slot
+		member.focus = u.focus
+		member.padding = padding
+		if !sameReplica {
+			member.slot = member.Slot()
+		}
+		if !sameKey {
+			member.focus = pick(u.Random, u.mix.keys...)
+		}
+
+		arrive := sync.OnceFunc(ready.Done)
+		member.together = func() {
+			arrive()
+			ready.Wait()
+		}
+		done.Go(func() {
+			defer arrive()
+			defer member.Disconnect()
+			serversim.Sleep(u.world.Context(), time.Duration(member.Random.Int64N(int64(spread)+1)))
+			k.request(member)
+		})
 	}
-	return w
+	done.Wait()
 }
 
-// newExpiring is newWrite for a new key with a TTL.
-func (u *user) newExpiring() (w *write, key string) {
-	w = u.newWrite()
-	key = u.key(expiring, w.number)
-	longest := max(u.world.Plan.Duration/3, time.Second) // the end of a run waits until all keys have expired
-	w.ttl = time.Duration(1+u.Random.Int64N(longest.Milliseconds())) * time.Millisecond
-	w.keys, w.value = []string{key}, newValue(w.number, 0)
-	return w, key
-}
-
-func (u *user) finish(w *write, o caller.Outcome, answer string) {
-	w.outcome = o
-	w.end(u.world, answer)
-	if o == acknowledged && isKind(w.keys[0], expiring) {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		u.history.expiring = append(u.history.expiring, w)
+// think lets time pass between two steps of a transaction. Often another client writes meanwhile, and may undo that again.
+func (u *user) think() {
+	rival := u.newUser(u.history, u.goClients, "")
+	rival.focus = u.focus
+	for range pick(u.Random, 0, 0, 1, 1, 2) {
+		rival.slot = rival.Slot()
+		rival.atReplica(func(e embedded) {
+			e.write("Submit", rival.command(pick(u.Random, kv.OpPut, kv.OpDelete, u.mix.ops[0])))
+		})
 	}
+	serversim.Sleep(u.world.Context(), time.Duration(u.Random.Int64N(int64(u.world.CommitTime()))))
 }
 
-// record completes a read.
-func (u *user) record(r *read, value string) *read {
-	r.value = brief(value)
-	r.end(u.world, fmt.Sprintf("%q", r.value))
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.reads = append(u.reads, r)
-	return r
+// within calls f with the context of a call. That may be done before the call, or expire or be canceled at any point of it.
+// bounded is serversim.World.Bounded, or that of a replica.
+func (u *user) within(bounded func(string, time.Duration, func(context.Context)), what string, f func(context.Context)) {
+	timeout := u.Timeout()
+	if u.oneIn(8) {
+		timeout = time.Duration(u.Random.Int64N(4)) * u.world.CommitTime() / 4
+	}
+	if !u.oneIn(4) {
+		bounded(what, timeout, f)
+		return
+	}
+
+	bounded(what, timeout+time.Second, func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer time.AfterFunc(timeout, cancel).Stop()
+		f(ctx)
+	})
+}
+
+// An attempt sends a request in a session, and finishes it. If the request is acknowledged, it returns the answer, without
+// the parts that describe the attempt.
+type attempt func(session, serial uint64) (answer string)
+
+// useSession sends a few writes in a session, each to two replicas. One may reuse the serial of its predecessor. It may then
+// close the session, and repeats the first write too late. draw begins a request; if fresh is set, that puts a new value.
+func (u *user) useSession(session uint64, draw func(fresh bool) (*request, attempt), closeSession func() bool) {
+	var repeatFirst func()
+	var previous *request
+	serial := uint64(0)
+	for range 2 {
+		reuses := previous != nil && previous.outcome == acknowledged && u.oneIn(3) && u.hasVersion(checkedVersion)
+		if !reuses {
+			serial += 1 + u.Random.Uint64N(2)
+		}
+
+		r, send := draw(reuses)
+		first, own := "", serial
+		repeat := func() {
+			u.slot = u.Slot()
+			answer := send(session, own)
+			first = cmp.Or(first, answer)
+			if answer != "" && answer != first && !u.history.cluster.Ended() {
+				r.fail(plan.ExactlyOnce, fmt.Sprintf("a retry has got another answer: %.200s", answer))
+			}
+		}
+		repeat()
+		repeat()
+		if reuses {
+			r.forbid("its serial belongs to another command")
+		}
+		if previous == nil {
+			repeatFirst = repeat
+		}
+		previous = r
+	}
+
+	if u.oneIn(3) && closeSession() {
+		r, send := draw(true)
+		send(session, serial+1)
+		r.forbid("its session is closed")
+	}
+	repeatFirst()
+}
+
+// opened finishes a request for a session, which is named after the entry that has opened it.
+func (u *user) opened(r *request, outcome caller.Outcome, session uint64) bool {
+	r.model = func(t *trial) {
+		t.require(t.target().index == session && t.target().command.Op == kv.OpRegister, "no session is opened")
+	}
+	r.finish(outcome, fmt.Sprint("session ", session))
+	r.pin(session, true)
+	return r.outcome == acknowledged
 }

@@ -13,99 +13,130 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
 
-// watcher follows the keys with a prefix. The workload's lock guards position.
+// watcher runs one watch after another, each on its own range and from its own index. The workload's lock guards its fields.
 type watcher struct {
 	*user
-	prefix string
+	options client.WatchOptions
 	// position is the first change in the history that the watch has not passed.
 	position int
+	// floating is set while a watch from now on has not shown where it has begun. That is at position or later.
+	floating bool
 	// awaited is set once the check of recovery waits for the watch.
 	awaited bool
 }
 
-func (l *workload) startWatchers(h *history, c *goClient) {
-	for i, follow := range []func(*watcher, context.Context, uint64) error{c.watch, (*watcher).poll} {
-		w := &watcher{user: l.newUser(h, [...]string{"Watch", "a long poll"}[i])}
-		w.prefix = h.cluster.Name + [...]string{"/", registers, registers + "0"}[w.Random.IntN(3)]
+// startWatchers starts streams of the Go client, and long polls. In a short plan, the streams keep breaking.
+func (l *workload) startWatchers(h *history, clients *goClients) {
+	through := clients.shared
+	if l.world.Plan.Short != "" {
+		through = l.newGoClient(simclient.ConfigFrom(l.world, l.world.FrailHost))
+	}
+	stream := func(w *watcher, ctx context.Context) error { return w.stream(ctx, through) }
+
+	for _, follow := range []func(*watcher, context.Context) error{stream, (*watcher).poll} {
+		w := &watcher{user: l.newUser(h, clients, "a watch")}
 		l.mu.Lock()
 		l.watchers = append(l.watchers, w)
 		l.mu.Unlock()
 		l.world.Go(func() {
 			defer w.Disconnect()
-			ctx := l.world.Context()
-			for from := w.origin(); !h.cluster.Ended() && ctx.Err() == nil; from = w.restart() {
-				l.world.Logf("%s ends: %v", w.Name, follow(w, ctx, from))
-				serversim.Sleep(ctx, 100*time.Millisecond)
+			for ctx := l.world.Context(); !h.cluster.Ended() && ctx.Err() == nil; w.pause(ctx) {
+				w.restart()
+				l.world.Logf("the watch of %.40v ends: %v", w.options, follow(w, ctx))
 			}
 		})
 	}
 }
 
-// origin returns the index of the history's first change. After a restore or a recovery, that is where a watch of the parent
-// would continue.
-func (w *watcher) origin() uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.history.base + 1
+// pause lets the watcher fall behind, and reports whether it continues.
+func (w *watcher) pause(ctx context.Context) bool {
+	longest := max(4*w.world.Plan.Pause, 2*w.world.Plan.ElectionTimeout())
+	return serversim.Sleep(ctx, time.Duration(w.Random.Int64N(int64(longest)))) && !w.history.cluster.Ended()
 }
 
-// restart skips to the end of the history, as a client does by reading the keys again, or goes back to changes that
-// some replicas may lack. It returns the index to watch from.
+// restart draws the next watch. It begins now, at the end of the history, or with changes that some replicas may lack.
 //
 // It no longer goes back once it is awaited. Each such attempt can wait for a dead address before it ends with ErrCompacted,
 // so a random number of them would fit into no deadline.
-func (w *watcher) restart() uint64 {
+func (w *watcher) restart() {
+	start, end := w.bounds()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.history
-	w.position = len(h.changes)
-	if !w.awaited && w.position > 0 && w.Random.IntN(2) == 0 {
-		w.position = h.from(h.changes[w.Random.IntN(w.position)].index)
+	first := w.options == client.WatchOptions{}
+	w.options = pick(w.Random, client.WatchOptions{Prefix: keyPrefix}, client.WatchOptions{Prefix: keyPrefix},
+		client.WatchOptions{Prefix: w.key()}, client.WatchOptions{Key: w.key()}, client.WatchOptions{Start: string(start), End: string(end)})
+
+	w.options.From = h.tip().index + 1
+	switch n := w.Random.IntN(6); {
+	case first && h.parent != nil: // as a watch of the parent would continue
+		w.options.From = h.parent.tip().index + 1
+	case w.awaited:
+	case n == 0:
+		w.options.From = 0
+	case n == 1: // it may be ahead of every replica
+		w.options.From += w.Random.Uint64N(4)
+	case n < 4:
+		w.options.From = pick(w.Random, h.states...).index + 1
 	}
-	if w.position == 0 {
-		return h.base + 1
-	}
-	return h.changes[w.position-1].index + 1
+	w.floating = w.options.From == 0
+	w.position = h.changesFrom(min(w.options.From-1, h.tip().index) + 1)
 }
 
 // expected returns the next change that the watch must deliver, or nil. The caller holds the lock.
 func (w *watcher) expected() *change {
+	o := &w.options
 	for all := w.history.changes; w.position < len(all); w.position++ {
-		if strings.HasPrefix(all[w.position].key, w.prefix) {
-			return &all[w.position]
+		c := &all[w.position]
+		inRange := c.key >= o.Start && (o.End == "" || c.key < o.End) && strings.HasPrefix(c.key, o.Prefix)
+		if inRange && (o.Key == "" || c.key == o.Key) && c.index >= o.From {
+			return c
 		}
 	}
 	return nil
 }
 
-func (w *watcher) deliver(c *kv.EntryChange) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if got, want := changeOf(c.Index, &c.Change), w.expected(); want == nil || got != *want {
-		w.world.Fail(plan.Watches, fmt.Sprintf("%s of %q has delivered %v, but the next change is %v", w.Name, w.prefix, got, want))
-		return
+// anchor notes the index at which a watch from now on has turned out to begin. The caller holds the lock.
+func (w *watcher) anchor(index uint64) {
+	if w.floating {
+		w.position = max(w.position, w.history.changesFrom(index))
+		w.floating = false
 	}
-	w.position++
 }
 
-// watch follows the changes with the Go client, which resumes at other replicas by itself.
-func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
-	options := client.WatchOptions{Prefix: w.prefix, From: from}
-	if strings.HasSuffix(w.prefix, "0") {
-		options.Key, options.Prefix = w.prefix, ""
-	} else if w.Random.IntN(2) == 0 {
-		options.Start, options.End, options.Prefix = w.prefix, string(kv.PrefixEnd([]byte(w.prefix))), ""
+func (w *watcher) deliver(c *kv.EntryChange) {
+	ended := w.history.cluster.Ended()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.anchor(c.Index)
+	got, want := changeOf(c.Index, &c.Change), w.expected()
+	if want != nil && got == *want {
+		w.position++
+	} else if !ended || w.options.From != 0 { // a watch from now on may have begun in the next cluster
+		w.world.Fail(plan.Watches, fmt.Sprintf("the watch of %.40v has delivered %v, but the next change is %v", w.options, got, want))
 	}
-	for change, err := range c.Watch(ctx, options) {
+}
+
+// stream follows the changes with the Go client, which resumes at other replicas by itself.
+func (w *watcher) stream(ctx context.Context, through *client.Client) error {
+	from := w.options.From
+	if from == 0 { // nothing shows whether it has begun, so the check of recovery must not wait for it
+		limited, cancel := context.WithTimeout(ctx, 10*w.world.Plan.ElectionTimeout())
+		defer cancel()
+		ctx = limited
+	}
+
+	for change, err := range through.Watch(ctx, w.options) {
 		if err != nil {
 			w.checkEnd(err, from)
 			return err
 		}
 		from = change.Index
 		w.deliver(&change)
-		if w.Random.IntN(120) == 0 {
+		if w.oneIn(30) {
 			break
 		}
 	}
@@ -114,35 +145,39 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 
 // checkEnd reports a violation if a watch has given up on changes that every replica has had.
 func (w *watcher) checkEnd(err error, from uint64) {
+	ended := w.history.cluster.Ended()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.world.Plan.Lowers(plan.ChangesLimit) && w.history.from(from) < len(w.history.changes) {
+	h := w.history
+	if w.world.Plan.Lowers(plan.ChangesLimit) && h.changesFrom(from) < len(h.changes) {
 		return // later changes may have displaced it
 	}
-	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrOtherCluster) && from > w.history.restored &&
-		w.history.parent == nil && !w.history.cluster.Ended() {
+	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrOtherCluster) && from > h.restored && h.parent == nil && !ended {
 		w.world.Fail(plan.Watches, fmt.Sprintf("a watch at index %d has ended, but no replica lacks what follows index %d: %v",
-			from, w.history.restored, err))
-	}
-}
-
-// checkProgress reports a violation if a watch has passed a restore or a recovery, which may have undone changes that it
-// had delivered.
-func (w *watcher) checkProgress(from, next uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if fork := w.history.forked; from < fork && next > fork && !w.history.cluster.Ended() {
-		w.world.Fail(plan.Forks, fmt.Sprintf("%s has gone from index %d to %d, but a new history began at index %d",
-			w.Name, from, next, fork))
+			from, h.restored, err))
 	}
 }
 
 // poll follows the changes with long polls at random members.
-func (w *watcher) poll(ctx context.Context, from uint64) error {
-	for !w.history.cluster.Ended() && serversim.Sleep(ctx, time.Duration(w.Random.Int64N(int64(4*w.world.Plan.Pause)))) {
-		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
-		r, err := w.Send(attempt, w.Slot(), http.MethodGet, fmt.Sprintf("/v1/watch?prefix=%s&from=%d&wait=1s", w.prefix, from), "")
+func (w *watcher) poll(ctx context.Context) error {
+	o := w.options
+	q := httpRequest{method: http.MethodGet, path: "/v1/watch"}.with("wait", (3 * w.world.Plan.ElectionTimeout()).String())
+	for _, param := range [][2]string{{"key", o.Key}, {"prefix", o.Prefix}, {"start", o.Start}, {"end", o.End}} {
+		if param[1] != "" {
+			q = q.with(param[0], param[1])
+		}
+	}
+
+	for from := o.From; w.pause(ctx) && !w.oneIn(30); {
+		next := q
+		if from != 0 {
+			next = q.with("from", fmt.Sprint(from))
+		}
+		attempt, cancel := context.WithTimeout(ctx, 10*w.world.Plan.ElectionTimeout())
+		w.slot = w.Slot()
+		r, err := w.sendWithin(attempt, next)
 		cancel()
+
 		var answer struct {
 			Changes []kv.EntryChange
 			Next    uint64
@@ -161,39 +196,28 @@ func (w *watcher) poll(ctx context.Context, from uint64) error {
 	return ctx.Err()
 }
 
-// Settled implements serversim.Workload. All keys with a TTL have expired, the watches have caught up, and
-// all callbacks have been called.
-func (l *workload) Settled(c *serversim.Cluster) error {
-	h := l.historyOf(c)
-	if err := l.caughtUp(h); err != nil {
-		return err
+// checkProgress checks the index from which a long poll is told to continue.
+func (w *watcher) checkProgress(from, next uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.history
+	w.anchor(next)
+	missed, fork := w.expected(), h.states[0].index
+	switch {
+	case from != 0 && from < fork && next > fork: // the fork may have undone changes that the watch had delivered
+		w.world.Fail(plan.Forks, fmt.Sprintf("a long poll has gone from index %d to %d, but a new history began at %d", from, next, fork))
+	case next > max(from, h.last+1) || (missed != nil && missed.index < next):
+		w.world.Fail(plan.Watches, fmt.Sprintf("a long poll has gone from index %d to %d, but the log ends at %d, and its next change is %v",
+			from, next, h.last, missed))
 	}
-	return l.takeFreeLock(h) // last, because its writes would hide whatever waits for the next entry
 }
 
-// caughtUp returns nil once keys have expired, and all clients have been notified.
-func (l *workload) caughtUp(h *history) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	gone := map[string]bool{}
-	all := append(h.inherited(), h.changes...)
-	for i := len(all) - 1; i >= 0; i-- {
-		if c := all[i]; c.gone != "" || isOpaque(c.key) {
-			gone[c.key] = true
-		} else if n := c.number(); !gone[c.key] && !isKind(c.key, counters) && n >= 1 && n <= len(l.writes) && l.writes[n-1].ttl > 0 {
-			return fmt.Errorf("%v has not expired", c)
-		}
+// caughtUp returns an error until the watch has delivered all changes. The caller holds the lock.
+func (w *watcher) caughtUp() error {
+	next := w.expected()
+	if next == nil {
+		return nil
 	}
-	for _, w := range l.watchers {
-		if next := w.expected(); w.history == h && next != nil {
-			w.awaited = true
-			return fmt.Errorf("%s of %q has not delivered %v", w.Name, w.prefix, next)
-		}
-	}
-	for _, e := range l.elections {
-		if err := e.settled(); e.history == h && err != nil {
-			return err
-		}
-	}
-	return l.checkCallbacks()
+	w.awaited = true
+	return fmt.Errorf("the watch of %.40v has not delivered %v", w.options, next)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/engine/streams"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/servicekit/bearer"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/respclient"
@@ -174,9 +175,12 @@ func Addresses() (all []string) {
 
 // Config returns the settings of a Go client that connects to whichever cluster is at the addresses, and so must tell
 // clusters apart by itself.
-func Config(w *serversim.World) client.Config {
+func Config(w *serversim.World) client.Config { return ConfigFrom(w, w.Host) }
+
+// ConfigFrom is like Config, for a client at another end of the network.
+func ConfigFrom(w *serversim.World, host *streams.Host) client.Config {
 	return client.Config(w.ClientConfig(func(ctx context.Context, _, address string) (net.Conn, error) {
-		conn, err := w.Host.Dial(ctx, address)
+		conn, err := host.Dial(ctx, address)
 		if err != nil {
 			return nil, err
 		}
