@@ -39,6 +39,9 @@ func (s *staleReplies) sawSend(h *host, m *core.Message) {
 		w.phase != phaseFaults {
 		return
 	}
+	if h.lost {
+		return // it may reuse a boot number, so no earlier message may be in flight: see diskLoss
+	}
 	slot := w.packets.take()
 	w.packets.slots[slot].copyMessage(&past.packet)
 	w.queue.push(w.now, eventPacket, uint8(h.index), slot)

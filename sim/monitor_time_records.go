@@ -78,7 +78,7 @@ func (c *timeRecordCheck) noteStartedPeers(s *core.Status) {
 			return
 		}
 		c.boots[p.ID] = p.Boot
-		if counts {
+		if counts && !p.Lost { // a peer that has lost its disk does not lead, so its clock does not matter
 			c.neededTime = s.Clock - min(s.Clock, uint64(raft.Settings().HeartbeatTicks))
 		}
 	})
