@@ -4,6 +4,7 @@ package servertest
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ import (
 type Cluster []*server.Server
 
 // Start starts a cluster with one replica per state machine, numbered from 1. The replicas listen on 127.0.0.1, keep
-// their data in temporary directories, and are closed when the test ends.
+// their data in temporary directories, log nothing, and are closed when the test ends.
 func Start(t testing.TB, machines ...replica.StateMachine) Cluster {
 	t.Helper()
 	var members []core.Member
@@ -34,7 +35,7 @@ func Start(t testing.TB, machines ...replica.StateMachine) Cluster {
 	var c Cluster
 	for i, m := range machines {
 		s, err := server.Start(server.Config{ID: members[i].ID, Cluster: 1, Dir: t.TempDir(), Founding: members,
-			Machine: m, Listener: listeners[i]})
+			Machine: m, Listener: listeners[i], Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
