@@ -199,8 +199,7 @@ func (c *Config) seeds(getenv func(string) string, short bool) (seedRange, error
 	case r.n == 0:
 		return r, fmt.Errorf("%s 0: no seed would be run, and the test would pass", what)
 	case r.n > seedsMax:
-		return r, fmt.Errorf(
-			"%s %d: a test runs at most %d seeds; for more, use simrun hunt, or hunt.Run for your own state machine",
+		return r, fmt.Errorf("%s %d: a test runs at most %d seeds; for more, run it again with another SEAWORTHY_BASE",
 			what, r.n, seedsMax)
 	case r.first > math.MaxUint64-(r.n-1):
 		return r, fmt.Errorf("%d seeds from %d on go beyond the largest seed", r.n, r.first)

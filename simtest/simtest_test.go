@@ -69,7 +69,7 @@ func TestSeedsOfConfig(t *testing.T) {
 		{Config{}, env("SEAWORTHY_SEEDS", "many"), "SEAWORTHY_SEEDS=many is not a number"},
 		{Config{}, env("SEAWORTHY_SEEDS", " 5"), "SEAWORTHY_SEEDS= 5 is not a number"},
 		{Config{}, env("SEAWORTHY_SEEDS", "-1"), "SEAWORTHY_SEEDS=-1 is not a number"},
-		{Config{}, env("SEAWORTHY_SEEDS", "100000000000"), "at most 1000000 seeds"},
+		{Config{}, env("SEAWORTHY_SEEDS", "100000000000"), "at most 1000000 seeds; for more, run it again with another SEAWORTHY_BASE"},
 		{Config{}, env("SEAWORTHY_BASE", "first"), "SEAWORTHY_BASE=first is not a number"},
 		{Config{}, env("SEAWORTHY_BASE", "18446744073709551616"), "is not a number from 0 to 2^64-1"},
 		{Config{}, env("SEAWORTHY_BASE", "18446744073709551615"), "beyond the largest seed"},
