@@ -114,6 +114,17 @@ func becomesStandby(_ *progsim.World, dir string) error {
 	}
 }
 
+// listensUntilConfigured listens only in its first boot. Later ones work locally, and have a check of their own.
+func listensUntilConfigured(w *progsim.World, dir string) error {
+	if takeLock(dir, 0) == nil {
+		return listenAndGreet()
+	}
+	w.Eventually("it is configured", succeed)
+	for {
+		time.Sleep(time.Second)
+	}
+}
+
 // awaitsOldLeaseSlowly takes several starts of 3 seconds each until the lease of its previous boot has expired.
 func awaitsOldLeaseSlowly(w *progsim.World) {
 	const term = 30 * time.Second
@@ -241,6 +252,7 @@ func init() {
 		testProgram{"lock-of-a-worker", engine.NoCrash, "is locked", besideAPeer(locksThenWorks)},
 		testProgram{"starts-slowly", "", "", besideAPeer(startsSlowly)},
 		testProgram{"becomes-standby", "", "", besideAPeer(becomesStandby)},
+		testProgram{"listens-until-configured", "", "", besideAPeer(listensUntilConfigured)},
 		testProgram{"awaits-old-lease-slowly", "", "", awaitsOldLeaseSlowly},
 		testProgram{"drain-under-mutex", engine.NoDeadlock, underLoad, busy((*busyServer).drainUnderMutex)},
 		testProgram{"drain-while-accepting", engine.NoDeadlock, underLoad, busy((*busyServer).drainWhileAccepting)},

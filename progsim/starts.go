@@ -70,5 +70,10 @@ func (b *boot) lags() bool {
 // staysOffline reports whether a server's main function has not got as far as using the network, as if it retried a
 // lock without a limit. A standby would at least have connected to its peers.
 func (b *boot) staysOffline() bool {
+	// A node may listen only until it is configured, and then work locally. If this boot has added checks, those decide. A
+	// start that blocks after adding a check of something else therefore goes unnoticed.
+	if len(b.checks) > 0 {
+		return false
+	}
 	return !b.returned && b.earlier.listened && !b.hasPort() && !b.connected
 }
