@@ -17,9 +17,11 @@ import (
 	"runtime/pprof"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest"
@@ -35,6 +37,7 @@ type leases struct {
 	stop    chan struct{}
 	workers sync.WaitGroup
 	janitor *janitor
+	ctx     context.Context
 }
 
 // A janitor has a goroutine that only its finalizer stops, as some libraries for caches do.
@@ -75,6 +78,9 @@ var outside = sync.OnceValue(func() chan chan struct{} {
 var logger = log.New(struct{ io.Writer }{io.Discard}, "", log.LstdFlags)
 
 func onFakeClock() bool { return time.Now().Year() == 2000 }
+
+// founded is the date of log time zero.
+var founded = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newLeases() *leases {
 	s := &leases{Until: map[string]time.Time{}, swept: time.Now(), stop: make(chan struct{})}
@@ -147,7 +153,7 @@ func (s *leases) Close() {
 }
 
 func (s *leases) Apply(_, ticks uint64, command, reply []byte) []byte {
-	at := time.UnixMilli(int64(ticks) * 10)
+	at := founded.Add(time.Duration(ticks) * 10 * time.Millisecond).Local()
 	now, term := at, 30*time.Second
 	switch {
 	case variant("outside"):
@@ -164,6 +170,14 @@ func (s *leases) Apply(_, ticks uint64, command, reply []byte) []byte {
 		defer changed.Unlock()
 		close(changed.signal)
 		changed.signal = make(chan struct{})
+	case variant("context"):
+		select {
+		case <-s.ctx.Done():
+			panic("the clean-up has run before the last command")
+		default:
+		}
+	case variant("young") && at.Year() > 2001: // A loop that catches up with each second of log time would take minutes.
+		panic("the cluster has run for years")
 	case variant("zone"):
 		reply = at.AppendFormat(reply, time.DateOnly)
 	case variant("evening"): // Only a zone east of UTC has another date then.
@@ -209,7 +223,10 @@ func (s *leases) grant(name []byte, at, now time.Time, term time.Duration) bool 
 // live is a read by the local clock, which is no mistake.
 func (s *leases) live() map[string]time.Time {
 	live := maps.Clone(s.Until)
-	maps.DeleteFunc(live, func(_ string, until time.Time) bool { return until.Year() >= 2000 && time.Now().After(until) })
+	if year := time.Now().Year(); year > 2000 && year < 2070 { // By the real clock, the seeds would never see a lease.
+		return live
+	}
+	maps.DeleteFunc(live, func(_ string, until time.Time) bool { return time.Now().After(until) })
 	return live
 }
 
@@ -249,6 +266,18 @@ func TestLeases(t *testing.T) {
 			t.Cleanup(func() { close(s.stop) })
 			return s
 		}
+	case variant("stopped"):
+		spec.New = func() *leases {
+			t.Cleanup(time.NewTicker(time.Hour).Stop)
+			return newLeases()
+		}
+	case variant("context"):
+		spec.New = newLeasesWithContext(t)
+		spec.Ignore = []string{"ctx"}
+		if variant("nested") {
+			t.Run("subtest", func(t *testing.T) { simtest.Machine(t, spec) })
+			return
+		}
 	case variant("staggered"):
 		testDuringSeeds(t, spec)
 		return
@@ -283,6 +312,27 @@ func TestLeases(t *testing.T) {
 		}
 	}
 	simtest.Machine(t, spec)
+}
+
+// newLeasesWithContext returns a constructor whose contexts t.Cleanup cancels. Each of those functions must run once, and the
+// test's own must run last.
+func newLeasesWithContext(t *testing.T) func() *leases {
+	var open atomic.Int64
+	t.Cleanup(func() {
+		if open.Load() != 0 || t.Context().Err() == nil {
+			t.Errorf("the test's clean-up runs too early, or after a wrong number of others: %d remain", open.Load())
+		}
+	})
+	return func() *leases {
+		ctx, cancel := context.WithCancel(t.Context())
+		open.Add(1)
+		t.Cleanup(func() { open.Add(-1) })
+		t.Cleanup(cancel)
+
+		s := newLeases()
+		s.ctx = ctx
+		return s
+	}
 }
 
 func logInBackground(t *testing.T) {
@@ -360,6 +410,7 @@ func TestComparisonWithTheClockIsFound(t *testing.T) {
 		"date":           {commands(1)},
 		"sweep":          nil,
 		"local-logging":  nil,
+		"local-context":  nil,
 
 		"local-asked":           {commands(2)},
 		"local-cleanup-asked":   nil,
@@ -393,7 +444,7 @@ func TestDependenceOnTheZoneIsFound(t *testing.T) {
 func TestOtherFailureDoesNotHideTheHostName(t *testing.T) {
 	t.Parallel()
 	name, _ := os.Hostname()
-	if calls.NewHostName(name) == nil {
+	if calls.NewHostName(name, os.DirFS(".")) == nil {
 		t.Skip("this host's name is not sought")
 	}
 	for mistake, other := range map[string]string{
@@ -441,6 +492,11 @@ func TestPassSaysWhatTheFakeClockHasTested(t *testing.T) {
 		{"plain", "", everywhere + ".*\n.*environment variables, which were not varied"},
 		{"pool", "", everywhere},
 		{"farewell", "", everywhere},
+		{"stopped", "", everywhere},
+		{"context", "", everywhere},
+		{"context-nested", "", everywhere},
+		{"young", "", everywhere},
+		{"young-caller", "", everywhere},
 		{"ticker", "", everywhere + background},
 		{"timer", "", everywhere + background},
 		{"listener", "", everywhere + background},
@@ -553,6 +609,20 @@ func TestPassWithoutTheFakeClockSaysSo(t *testing.T) {
 	if !passed || !strings.Contains(out, "because the subtest fake-clock has not run") {
 		t.Errorf("want a pass that names the subtest:\n%s", out)
 	}
+}
+
+// v0.10.0 counted log time from 1970 on the fake clock, for every state machine.
+func TestScriptWhoseLogTimeIsADateIsReplayed(t *testing.T) {
+	t.Parallel()
+	const script = `{"seaworthy_script": 1, "test": "TestLeases",
+		"log": [{"index": 3, "term": 1, "time": 94668480001, "kind": %d, "data": "YQ=="}],
+		"steps": [{"op": "pause", "replica": 1, "fake_clock": true}, {"op": "apply", "replica": 1, "index": 3}]}`
+	name := filepath.Join(t.TempDir(), "script.json")
+	err := os.WriteFile(name, fmt.Appendf(nil, script, core.EntryCommand), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	user{t, "TestLeases", "date"}.fails([]string{"SEAWORTHY_REPLAY=" + name}, `at 2000-01-01 00:00:00\.01`, `depends\s+on\s+the\s+clock`)
 }
 
 // The clean-up of the second process may remove what the seeds of the first need, so a kept script waits for them.

@@ -39,7 +39,7 @@ func TestPrintedCommandsRepeatTheFailure(t *testing.T) {
 			if c.slow {
 				testsize.Slow(t)
 			}
-			if host, _ := os.Hostname(); c.mistake == "host" && calls.NewHostName(host) == nil {
+			if host, _ := os.Hostname(); c.mistake == "host" && calls.NewHostName(host, os.DirFS(".")) == nil {
 				t.Skipf("this host is called %q", host)
 			}
 			t.Parallel()

@@ -37,7 +37,7 @@ func (m *machineTest) runFakeClock(t *testing.T) {
 func (m *machineTest) clockInput(t *testing.T) (in calls.ClockInput) {
 	if m.subject.Command == nil {
 		m.watch(t, "the log for the fake clock", func(dog *watchdog.Dog) {
-			m.offspring.track(func() { in = calls.Shifted(m.simulatedLog(dog, 2)) })
+			m.offspring.track(func() { in = m.subject.ClockInputOf(m.simulatedLog(dog, 2)) })
 		})
 		return in
 	}
@@ -79,6 +79,7 @@ func (m *machineTest) startFakeClock(t *testing.T, in calls.ClockInput) func(*te
 	}
 
 	warnOfCrash()
+	test.AdoptCleanups(m.owner)
 	verdict, stuck := m.runOnFakeClock(test, in, m.callTimeout)
 	if stuck { // The call may hold a lock that the seeds need.
 		m.stalled.Store(true)
@@ -94,8 +95,12 @@ func (m *machineTest) rehearse(t *testing.T, test *calls.ClockTest, in calls.Clo
 	returned := false
 	defer func() {
 		if !returned && t.Failed() {
-			fmt.Fprintf(t.Output(), "log time counts from 1970 in this subtest; if only that is to blame, add %q to Spec.AcceptRisks\n",
-				calls.RiskFakeClock)
+			times := "has gaps of up to half a day"
+			if m.subject.Dated {
+				times = "starts in the year 2000, and " + times
+			}
+			fmt.Fprintf(t.Output(), "in this subtest, log time %s; if only that is to blame, add %q to Spec.AcceptRisks\n",
+				times, calls.RiskFakeClock)
 		}
 	}()
 

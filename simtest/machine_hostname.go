@@ -21,7 +21,7 @@ type hostNameResult struct {
 func (m *machineTest) runHostName(t *testing.T) {
 	const logs = 4
 	name, _ := os.Hostname() // If that fails, it does for the state machine too.
-	host := calls.NewHostName(name)
+	host := calls.NewHostName(name, os.DirFS(startDir))
 	if host == nil || testing.Short() || slices.Contains(m.accepted, calls.RiskHostName) {
 		return
 	}
@@ -57,5 +57,6 @@ func (m *machineTest) concludeHostName(t *testing.T) string {
 	case slices.Contains(m.accepted, calls.RiskHostName):
 		return "not tested: use of the host's name, because Spec.AcceptRisks accepts the risk"
 	}
-	return "not tested: use of the host's name, because that is too common a word, or the subtest host-name was left out"
+	return "not tested: use of the host's name, because that is too common a word, or may be a constant of this package, " +
+		"or the subtest host-name was left out"
 }

@@ -64,7 +64,7 @@ func adapter[F raft.FSM](spec Spec[F]) simtest.Adapter[F] {
 			return machine{m, fractionFor(spec.Model)}
 		},
 		Query: "Spec.Read", WriteTo: "Persist",
-		Founded: seesConfigurations[F], SinkErrors: true, UnwrittenSnapshots: true,
+		Dated: true, Founded: seesConfigurations[F], SinkErrors: true, UnwrittenSnapshots: true,
 	}
 }
 

@@ -20,6 +20,8 @@ type bubble struct {
 	done, ended chan struct{}
 	deadlocked  bool // goroutines remain blocked in it permanently; valid once ended is closed
 
+	cleanups []cleanupStack // what must be called in it before it is closed
+
 	name       []byte // as in a stack dump
 	own        int    // its goroutines before the first call
 	goroutines int    // those of the process, when it last had no others

@@ -25,15 +25,30 @@ var (
 )
 
 const (
-	// clockTick is the default length of a tick. Log time counts ticks from the Unix epoch here, as the adapters assume.
+	// clockTick is the default length of a tick.
 	clockTick = 10 * time.Millisecond
 	// clockTime bounds the search for a difference, and again its shrinking. A rehearsal gets half as much.
 	clockTime = 5 * time.Second
 )
 
 func ticksAt(t time.Time) uint64 { return uint64(t.UnixNano() / int64(clockTick)) }
+
+// timeAt returns what the fake clock shows at a log time. That counts from clockStart, unless it is large enough to be a date
+// already, as for a Dated subject and in the scripts of v0.10.0.
 func timeAt(ticks uint64) time.Time {
+	if ticks < ticksAt(clockStart) {
+		ticks += ticksAt(clockStart)
+	}
 	return time.Unix(0, int64(min(ticks, ticksAt(clockReplay)))*int64(clockTick)).UTC()
+}
+
+// firstTime returns the log time at clockStart. It is zero if possible, as in a real cluster, because a state machine may do
+// some work for each second since then.
+func (s *Subject) firstTime() uint64 {
+	if s.Dated {
+		return ticksAt(clockStart)
+	}
+	return 0
 }
 
 // A ClockVerdict is the result of a test on a fake clock. It has a report, an obstacle or a note.
@@ -50,11 +65,11 @@ type ClockInput struct {
 	Log  []core.Entry // the only log, if Logs is zero
 }
 
-// Shifted returns the input for a log whose time begins at zero.
-func Shifted(log []core.Entry) ClockInput {
+// ClockInputOf returns the input for a log whose time begins at zero.
+func (s *Subject) ClockInputOf(log []core.Entry) ClockInput {
 	log = slices.Clone(log)
 	for i := range log {
-		log[i].Time += ticksAt(clockStart)
+		log[i].Time += s.firstTime()
 	}
 	return ClockInput{Log: log}
 }
@@ -70,6 +85,7 @@ type ClockTest struct {
 	subject *Subject
 	inputs  func(*rand.Rand) *rand.Rand
 	dog     *watchdog.Dog
+	owner   testing.TB // see AdoptCleanups; may be nil
 
 	zone     zoneSwitch
 	lateZone *time.Location // that of the next late replay; nil means the host's
@@ -120,6 +136,10 @@ func (c *ClockTest) Rehearse(dog *watchdog.Dog, in ClockInput) (rehearsed ClockI
 // KeepZone makes the test leave the local time zone alone. Call it if another goroutine may read the zone during Run,
 // unless the process has called [ShareZone].
 func (c *ClockTest) KeepZone(reason string) { c.zone.lock(reason) }
+
+// AdoptCleanups makes Run call what the state machine passes to owner.Cleanup on the fake clock. Call it only after Rehearse,
+// which leaves with owner the clean-up of whatever all state machines share.
+func (c *ClockTest) AdoptCleanups(owner testing.TB) { c.owner = owner }
 
 // Run applies the commands of in on the fake clock. It may crash its process or never return; see bubble.
 func (c *ClockTest) Run(dog *watchdog.Dog, in ClockInput) ClockVerdict {
@@ -184,7 +204,9 @@ func (c *ClockTest) newRun() *Run {
 
 func (c *ClockTest) newBubble(start time.Time) *bubble {
 	emptyPools()
-	return newBubble(c.t, start)
+	b := newBubble(c.t, start)
+	b.cleanups = watchCleanups(c.owner)
+	return b
 }
 
 // immortal holds the runs whose state machines have left goroutines in a bubble. Some libraries stop such a goroutine from a
@@ -197,6 +219,7 @@ var immortal struct {
 // leave closes the bubble in which r has run, and gives the goroutines that remain in it some time to end.
 func (c *ClockTest) leave(b *bubble, r *Run) {
 	const patience = time.Second
+	b.do(func() { c.cleanUp(b) })
 	if !b.close() {
 		return
 	}
@@ -211,6 +234,17 @@ func (c *ClockTest) leave(b *bubble, r *Run) {
 		immortal.Lock()
 		defer immortal.Unlock()
 		immortal.runs = append(immortal.runs, r)
+	}
+}
+
+// cleanUp calls the functions that have been passed to t.Cleanup in b. Call it in the bubble.
+func (c *ClockTest) cleanUp(b *bubble) {
+	c.dog.Enter(watchdog.Call{Method: "a function of t.Cleanup"})
+	defer c.dog.Leave()
+	for _, stack := range b.cleanups {
+		for f := stack.pop(); f != nil; f = stack.pop() {
+			_ = protect(f) // The test itself calls those of the rehearsal, and reports their panics.
+		}
 	}
 }
 
@@ -234,12 +268,13 @@ func (c *ClockTest) generate(n int) *Run {
 
 // fill has the reference of r apply the n-th random log, and calls wait with the time of each entry before it is generated.
 // Short and long timeouts need different gaps between the commands, so those are up to a second, three minutes or half a day.
+// A real cluster has such gaps too, when it is idle for a night.
 func (c *ClockTest) fill(r *Run, n int, wait func(ticks uint64)) {
 	gapBits := [...]int{7, 14, 22}[n%3]
 	random := rand.New(rand.NewPCG(13, uint64(n)))
 	inputs := c.inputs(random)
 
-	e := core.Entry{EntryID: core.EntryID{Term: 1, Index: firstIndex}, Kind: core.EntryCommand, Time: ticksAt(clockStart)}
+	e := core.Entry{EntryID: core.EntryID{Term: 1, Index: firstIndex}, Kind: core.EntryCommand, Time: c.subject.firstTime()}
 	for ; len(r.log) < shortLogMax && r.advance(len(r.log)); e.Index++ {
 		e.Time += random.Uint64N(2 << random.IntN(gapBits))
 		wait(e.Time)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -24,8 +25,12 @@ type HostName struct {
 	word *regexp.Regexp
 }
 
-// NewHostName returns nil if a state machine may well have that name for another reason.
-func NewHostName(name string) *HostName {
+// distinctiveBytes is the length from which a name is unlikely to occur by chance.
+const distinctiveBytes = 8
+
+// NewHostName returns nil if a state machine may well have that name for another reason. source is the directory of the
+// package under test.
+func NewHostName(name string, source fs.FS) *HostName {
 	if len(name) < 2 || name == "localhost" || !strings.ContainsFunc(name, unicode.IsLetter) {
 		return nil
 	}
@@ -33,13 +38,32 @@ func NewHostName(name string) *HostName {
 	if err != nil { // The name is not UTF-8.
 		return nil
 	}
-	return &HostName{name, word}
+	h := &HostName{name, word}
+	if h.mayBeConstant(source) {
+		return nil
+	}
+	return h
 }
+
+// mayBeConstant reports whether the program may have the name in its own text. The reply "started vm" on a host named vm looks
+// just like a use of os.Hostname, and only the source tells them apart. Without that, a short name proves nothing.
+func (h *HostName) mayBeConstant(source fs.FS) bool {
+	files, _ := fs.Glob(source, "*.go") // The pattern is valid.
+	if len(files) == 0 {
+		return len(h.name) < distinctiveBytes
+	}
+	return slices.ContainsFunc(files, func(file string) bool {
+		text, _ := fs.ReadFile(source, file) // The compiler cannot have read it either.
+		return bytes.Contains(text, []byte(h.name)) && h.word.Match(escapes.ReplaceAll(text, []byte(" ")))
+	})
+}
+
+// escapes matches those of a string literal that end with a letter or a digit, and so would join the next word.
+var escapes = regexp.MustCompile(`\\([nrt]|x[[:xdigit:]]{2})`)
 
 // isIn reports whether a value has the name. A short one counts only as a whole word of a text, because it occurs by chance
 // within other words and in binary data.
 func (h *HostName) isIn(value string) bool {
-	const distinctiveBytes = 8
 	if !strings.Contains(value, h.name) {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 // A registry knows its own host, and stores the same entry for each command.
@@ -48,7 +49,7 @@ func TestHostNameIsFoundOnlyWhereACommandPutsIt(t *testing.T) {
 				return Instance{Machine: m, State: func() any { return m }}, nil
 			}
 
-			report := NewHostName(c.host).Search(s, nil, rand.New(rand.NewPCG(1, 1)))
+			report := NewHostName(c.host, sourceWith("")).Search(s, nil, rand.New(rand.NewPCG(1, 1)))
 			if (report == "") != (c.want == "") || !strings.Contains(report, c.want) || strings.Contains(report, "2. ") {
 				t.Errorf("want %q and at most one command, got:\n%s", c.want, report)
 			}
@@ -58,8 +59,32 @@ func TestHostNameIsFoundOnlyWhereACommandPutsIt(t *testing.T) {
 
 func TestCommonHostNamesAreNotSought(t *testing.T) {
 	for _, name := range []string{"", "a", "localhost", "1024", "h\xff"} {
-		if NewHostName(name) != nil {
+		if NewHostName(name, sourceWith("")) != nil {
 			t.Errorf("%q is sought", name)
+		}
+	}
+}
+
+func sourceWith(text string) fstest.MapFS {
+	return fstest.MapFS{"a.go": {}, "machine.go": {Data: []byte(text)}}
+}
+
+func TestHostNameThatMayBeAConstantIsNotSought(t *testing.T) {
+	for _, c := range []struct {
+		name, host string
+		source     fstest.MapFS
+		sought     bool
+	}{
+		{"a word of a reply", "vm", sourceWith(`return "started vm "`), false},
+		{"a whole value", "vm", sourceWith(`const kind = "vm"`), false},
+		{"after an escape", "vm", sourceWith(`return "started\nvm"`), false},
+		{"a long word", "database", sourceWith(`return "no such database"`), false},
+		{"a part of a word", "vm", sourceWith(`return "kvm"`), true},
+		{"a short name without source", "vm", fstest.MapFS{}, false},
+		{"a long name without source", "build-17.example", fstest.MapFS{}, true},
+	} {
+		if sought := NewHostName(c.host, c.source) != nil; sought != c.sought {
+			t.Errorf("%s: sought is %v, want %v", c.name, sought, c.sought)
 		}
 	}
 }
