@@ -39,6 +39,10 @@ func (s *Step) recover() {
 	c, n := s.cluster, s.Node
 	w := c.world
 	defer w.DisturbAll()()
+	if w.IntN(2) == 0 { // the survivor's log then has a later membership than its snapshot
+		c.join(1, true)
+	}
+
 	// Founders that are all wiped, and all find each other, have nobody to wait for.
 	foundsWithoutIt := func(m *Node) bool {
 		return len(m.founding) > 1 && !slices.ContainsFunc(m.founding, func(f core.Member) bool { return f.ID == n.id })
