@@ -36,8 +36,7 @@ func Draw(seed uint64) *Plan {
 	return f.plan(seed, turn)
 }
 
-// New is like Draw, but returns a dense plan instead of one with Groups. Its callers have workloads of their own, which
-// short runs cannot serve.
+// New is like Draw, but returns a dense plan instead of one with Groups. It is for callers with workloads of their own.
 func New(seed uint64) *Plan {
 	if p := Draw(seed); p.Groups == 0 {
 		return p

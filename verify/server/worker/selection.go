@@ -2,7 +2,7 @@ package worker
 
 import "github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 
-// seedsPerLongRun gives short runs about a third of a hunt's CPU time.
+// seedsPerLongRun gives short runs about half of a hunt's CPU time.
 const seedsPerLongRun = 10
 
 // seedsPerSessions is how rarely a plan with sessions takes the place of a short one. It is prime, like seedsPerWipe.
