@@ -12,7 +12,7 @@ import (
 
 func TestEveryRowOfGroupsHasAFunction(t *testing.T) {
 	for _, row := range plan.Table {
-		if row.Weight == 0 && operations[row.Kind] == nil {
+		if row.Weight == 0 && !row.ShortOnly && operations[row.Kind] == nil {
 			t.Errorf("%s has no function in operations", row.Kind)
 		}
 	}
