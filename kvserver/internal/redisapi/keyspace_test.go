@@ -27,12 +27,32 @@ func fillPages(t *testing.T, c *testkit.RedisClient) {
 	}
 }
 
-// A key that is renamed between the first and the last page is always listed once.
+// fillListing writes keys that begin with m and end with an exclamation mark. They fit into one page, but not into a small listing.
+func fillListing(t *testing.T, c *testkit.RedisClient) {
+	const keyBytes = 1000
+	for i := range 2 * smallListingBytes / keyBytes {
+		if got := c.Do(fmt.Sprintf("SET m%0*d! v", keyBytes, i)); got != "+OK" {
+			t.Fatal(got)
+		}
+	}
+}
+
+// A key that is renamed between two reads of a listing is always listed once.
 func TestKeysListsOneState(t *testing.T) {
+	t.Run("several pages", func(t *testing.T) { testKeysListsOneState(t, fillPages) })
+	t.Run("one long page", func(t *testing.T) { testKeysListsOneState(t, fillListing) })
+}
+
+func testKeysListsOneState(t *testing.T, fill func(*testing.T, *testkit.RedisClient)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, r := startRedisInBubble(t)
-		fillPages(t, c)
+		fill(t, c)
 		c.Do("SET a! v")
+		count := func() string {
+			length, _, _ := strings.Cut(c.Do("KEYS *!"), " ")
+			return length
+		}
+		want := count()
 
 		var done atomic.Bool
 		var renaming sync.WaitGroup
@@ -47,8 +67,8 @@ func TestKeysListsOneState(t *testing.T) {
 		defer done.Store(true)
 
 		for range 50 {
-			if got := c.Do("KEYS *!"); !strings.HasPrefix(got, "*1 ") {
-				t.Fatalf("KEYS returns %s", got)
+			if got := count(); got != want {
+				t.Fatalf("KEYS returns an array of %s instead of %s", got, want)
 			}
 		}
 	})
