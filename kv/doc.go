@@ -75,7 +75,7 @@ package kv
 //     kv_input.go, kv_text.go and pruner_commands.go in linearizability about it.
 //  5. In kvserver/internal/store, say in usage.go whether it can grow the store, and handle it in the interactive
 //     transactions of txnbuffer.go. Then offer it in httpapi with kvserver/openapi.yaml, in redisapi, and in client.
-//  6. Generate it in sim/internal/kvload/caller.go, verify/server/kvload/tasks.go and kv/kvtest/store.go.
+//  6. Generate it in sim/internal/kvload/caller.go, verify/server/kvload/draw.go and kv/kvtest/store.go.
 //     Run make hunt SEEDS=2000 and make server-hunt SEEDS=3000.
 //  7. Add its contract to docs/reference/promises.md, and the cluster version to docs/reference/releases.md and
 //     docs/operating/upgrading.md.

@@ -22,6 +22,8 @@ type commandCall struct {
 	got *kv.Reply
 	// lives is the time to live that came with the reply, or negative if the protocol does not report one.
 	lives time.Duration
+	// logTime is the log time that came with the reply to a read, or zero.
+	logTime uint64
 }
 
 func (u *user) beginCommand(how string, command kv.Command) *commandCall {
@@ -48,6 +50,9 @@ func (c *commandCall) compare(t *trial) {
 	} else {
 		t.require(c.lives <= 0 || want.Deadline != 0, "the key has no deadline")
 	}
+	if c.logTime != 0 {
+		t.checkLogTime(c.logTime)
+	}
 	if c.project != nil {
 		c.project(want)
 	}
@@ -63,6 +68,7 @@ func (c *commandCall) reply(got *kv.Reply) (result string) {
 	case got.Status.Unknown():
 		outcome = unknown
 	case got.Status == kv.StatusSerialReused:
+		c.checkSerialReused()
 		outcome = refused
 	case got.Status == kv.StatusFull:
 		c.quotaBytes = len(kv.AppendCommand(nil, &c.command)) + (1+len(c.command.Writes))*kv.KeyOverheadBytes

@@ -23,13 +23,12 @@ type embedded struct {
 	process *serversim.Process
 }
 
-// atReplica runs f within the process at the user's slot, if one serves there.
+// atReplica runs f within the process at the user's slot, if one serves there. If that is frozen, f's calls wait for it.
 func (u *user) atReplica(f func(embedded)) {
-	for _, p := range u.history.cluster.Processes() {
-		if p.Slot == u.slot {
-			u.Name = fmt.Sprint("a caller within ", p)
-			f(embedded{u, p})
-		}
+	p := u.serving[u.slot].Load()
+	if p != nil && p.Alive() && p.Cluster == u.history.cluster {
+		u.Name = fmt.Sprint("a caller within ", p)
+		f(embedded{u, p})
 	}
 }
 
@@ -62,7 +61,7 @@ func (e embedded) start(method string, command kv.Command) (*commandCall, []byte
 	c := e.beginCommand(method, command)
 	c.unclocked = true
 	if c.writes && e.hasVersion(boundedVersion) { // the quota is part of a command, and only kvserver adds it by itself
-		command.Quota = e.world.Plan.QuotaBytes
+		command.Quota = e.quota
 	}
 	return c, kv.AppendCommand(nil, &command)
 }
@@ -200,7 +199,6 @@ func (e embedded) readWith(method string, level server.Level) *commandCall {
 type indexed interface {
 	replica.StateMachine
 	Index() uint64
-	Time() uint64
 }
 
 // readState queries the state machine itself: after a barrier, or once it has applied all that any replica had at the call.
@@ -209,10 +207,15 @@ func (e embedded) readState(ctx context.Context, method string, encoded []byte) 
 	awaited := e.history.tip().index
 	e.mu.Unlock()
 
-	var result atomic.Pointer[server.Result] // after an error, read may still be running
+	var result atomic.Pointer[server.Result] // after an error of State, read may still be running
+	var returned atomic.Bool
+	defer returned.Store(method == "Await")
 	read := func(state replica.StateMachine) bool {
+		if returned.Load() {
+			e.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v tests a condition after Await has returned", e.process))
+		}
 		m := state.(indexed)
-		result.Store(&server.Result{Index: core.Index(m.Index()), Time: m.Time(), Reply: m.Query(encoded, nil)})
+		result.Store(&server.Result{Index: core.Index(m.Index()), Reply: m.Query(encoded, nil)})
 		return m.Index() >= awaited
 	}
 
@@ -251,6 +254,9 @@ func (e embedded) finish(c *commandCall, level server.Level, result server.Resul
 		c.reply(got)
 		if result.Level == server.Stale {
 			c.allowAge(result.Age)
+		}
+		if !c.writes {
+			c.logTime = result.Time
 		}
 		c.pin(uint64(result.Index), true)
 	}

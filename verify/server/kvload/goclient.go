@@ -121,6 +121,9 @@ func (u *user) finishCall(c *commandCall, reply client.Reply, err error) string 
 	case errors.Is(err, kv.ErrTooLarge), errors.Is(err, kv.ErrBadCommand), refusal != nil && refusal.Status == http.StatusBadRequest:
 		c.fail(plan.TruthfulAnswers, fmt.Sprint("the request is valid, but has failed with: ", err))
 	default:
+		if refusal != nil && refusal.Code == "serial_reused" {
+			c.checkSerialReused()
+		}
 		c.failed(err)
 	}
 	return ""

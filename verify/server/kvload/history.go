@@ -25,7 +25,8 @@ type history struct {
 	changes []change // of all states, in order
 	// last is the index of the latest entry of any kind.
 	last uint64
-	// begun is set once the first state is known. That of a restored or recovered cluster comes from a replica.
+	// begun is set once the first state is known. That of a restored or recovered cluster comes from a replica. An
+	// unrelated cluster never begins, and is not judged.
 	begun bool
 	// restored is the highest index at which a replica's feed of changes has begun.
 	restored uint64
@@ -39,12 +40,15 @@ type history struct {
 
 // state is the store after the command of a log entry.
 type state struct {
-	index   uint64
-	machine *kv.Machine
-	at      time.Duration // when the first replica began to apply the entry
-	data    []byte
-	command kv.Command // data, decoded
-	changes []change
+	index     uint64
+	machine   *kv.Machine
+	at        time.Duration // when the first replica began to apply the entry
+	data      []byte
+	command   kv.Command // data, decoded
+	succeeded bool
+	changes   []change
+	// overwritten has the changes of a transaction's writes that later ones have replaced, without index and version.
+	overwritten []change
 }
 
 // change is one change to one key.
@@ -88,7 +92,7 @@ func (l *workload) historyOf(c *serversim.Cluster) *history {
 	h := l.byCluster[c]
 	if h == nil {
 		h = &history{cluster: c, parent: l.byCluster[c.Parent], states: []*state{{machine: kv.New(l.limits)}}}
-		h.begun = h.parent == nil
+		h.begun = c.Origin == serversim.Founded
 		if h.parent != nil {
 			h.last = h.parent.last
 		}
@@ -156,8 +160,13 @@ func (l *workload) extend(h *history, e *core.Entry) {
 
 	changes := &recorder{index: s.index}
 	s.machine.Observe(changes)
-	s.machine.Apply(s.index, e.Time, s.data, nil)
+	var reply kv.Reply
+	_ = kv.DecodeReply(s.machine.Apply(s.index, e.Time, s.data, nil), &reply) // the store has just encoded it
+	s.succeeded = reply.Status == kv.StatusOK
 	s.changes = changes.changes
+	if len(s.command.Writes) > 1 && s.machine.Revision() > h.tip().machine.Revision() {
+		s.overwritten = overwrittenBy(&s.command, h.tip().machine.Clone(), e.Time)
+	}
 	l.checkGrowth(h.tip(), s)
 	h.states = append(h.states, s)
 	h.changes = append(h.changes, s.changes...)
@@ -166,6 +175,29 @@ func (l *workload) extend(h *history, e *core.Entry) {
 	if s.command.Clock > uint64(time.Now().UnixMilli()) && !l.world.Plan.Has(plan.ClockJump) {
 		l.world.Fail(plan.TimeBounds, fmt.Sprintf("entry %d sets the store's clock to the future: %d", s.index, s.command.Clock))
 	}
+}
+
+// overwrittenBy executes the writes of a transaction one by one, and returns their changes except the last of each key.
+func overwrittenBy(c *kv.Command, m *kv.Machine, logTime uint64) (overwritten []change) {
+	steps := new(recorder)
+	m.Observe(steps)
+	for _, w := range c.Writes {
+		m.Apply(m.Index()+1, logTime, kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{w}, Clock: c.Clock}), nil)
+	}
+
+	latest := map[string]change{}
+	for _, step := range steps.changes {
+		if step.gone == kv.GoneExpired {
+			continue
+		}
+		earlier, replaced := latest[step.key]
+		if replaced {
+			overwritten = append(overwritten, earlier)
+		}
+		step.version = 0
+		latest[step.key] = step
+	}
+	return overwritten
 }
 
 // CheckSnapshot implements serversim.Store.

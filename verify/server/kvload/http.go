@@ -73,7 +73,8 @@ func fieldsOf(r *caller.Response) (f fields) {
 
 // statuses are the error codes that stand for a reply of the store.
 var statuses = map[string]kv.Status{"not_found": kv.StatusNotFound, "conflict": kv.StatusConflict, "not_a_number": kv.StatusNotNumber,
-	"overflow": kv.StatusOverflow, "bad_request": kv.StatusBadCommand, "too_large": kv.StatusTooLarge, "quota_exceeded": kv.StatusFull}
+	"overflow": kv.StatusOverflow, "bad_request": kv.StatusBadCommand, "too_large": kv.StatusTooLarge, "quota_exceeded": kv.StatusFull,
+	"serial_reused": kv.StatusSerialReused}
 
 const binaryPath = "/v1/command"
 
@@ -145,6 +146,12 @@ func asInJSON(r *kv.Reply) {
 	}
 	if r.Status == kv.StatusReplyTooLarge {
 		r.Status = kv.StatusTooLarge
+	}
+}
+
+func withoutValues(r *kv.Reply) {
+	for i, item := range r.Items {
+		r.Items[i] = kv.Item{Key: item.Key, Version: item.Version}
 	}
 }
 
@@ -320,6 +327,11 @@ func (u *user) httpRead() {
 		q = u.conditionalRead(c, q)
 	}
 
+	if strings.HasPrefix(q.path, "/v1/scan") && u.oneIn(4) {
+		q.path += "&keys"
+		c.project = withoutValues
+	}
+
 	level := pick(u.Random, "", "", "linearizable", "lease", "stale", "stale")
 	if level != "" {
 		q = q.with("consistency", level)
@@ -339,8 +351,9 @@ func (u *user) httpRead() {
 			return
 		}
 		q.path = fieldsOf(r).Next
+		previous := c
 		c = u.beginCommand("", nextPage(c.command, c.got.Items[len(c.got.Items)-1].Key))
-		c.project = asInJSON
+		c.project = previous.project
 	}
 }
 

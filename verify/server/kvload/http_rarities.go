@@ -79,7 +79,7 @@ func (u *user) inspect() {
 		var st kvserver.Status
 		err := json.Unmarshal([]byte(r.Body), &st)
 		ordered := st.Applied <= st.Commit && st.Commit <= st.Last && st.Snapshot <= st.Commit && st.ClusterVersion <= st.SupportedVersion
-		own := st.Client == serversim.ClientAddress(u.slot) && st.QuotaBytes == u.world.Plan.QuotaBytes
+		own := st.Client == serversim.ClientAddress(u.slot) && st.QuotaBytes == u.quota
 		plausible = err == nil && ordered && own && (st.Role != "leader" || st.Leader == st.Replica)
 	}
 	if !plausible {

@@ -46,9 +46,12 @@ type workload struct {
 	world   *serversim.World
 	limits  kv.Limits
 	tick    time.Duration
+	quota   uint64 // or zero
 	mix     mix
-	numbers atomic.Int64 // see unique
-	stores  sync.Map     // from a process to its *corruptible
+	crowds  atomic.Int32                                       // that have not finished
+	numbers atomic.Int64                                       // see unique
+	serving [serversim.Slots]atomic.Pointer[serversim.Process] // the latest of each slot
+	stores  sync.Map                                           // from a process to its *corruptible
 
 	mu        sync.Mutex
 	histories []*history // one per cluster, oldest first
@@ -62,6 +65,10 @@ func New(w *serversim.World) serversim.Workload {
 		tick: cmp.Or(w.Plan.Options.Tick, serversim.DefaultTick), byCluster: map[*serversim.Cluster]*history{}}
 	r := w.NewRandom()
 	l.mix = l.drawMix(r)
+	l.quota = w.Plan.QuotaBytes
+	if w.Plan.Short != "" && r.IntN(4) == 0 { // it has room for some of the keys
+		l.quota = uint64(kv.KeyOverheadBytes * (2 + r.IntN(2*len(l.mix.keys))))
+	}
 	if w.Plan.Short != "" && !l.hasLocks() {
 		switch r.IntN(3) { // sessions then end between two attempts
 		case 0:
@@ -83,8 +90,9 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, machine: machine, Observer: changes})
 	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
+		l.serving[p.Slot].Store(p)
 		options := l.secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, OfferBatches: true,
-			QuotaBytes: l.world.Plan.QuotaBytes})
+			QuotaBytes: l.quota})
 		redis := kvserver.NewRedis(p.Server, options)
 		frontend := daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: changes.Close}
 		setup := &daemon.Setup{Secrets: p.Secrets, ClientsMax: clientsMax, Logger: new(logqueue.Queue).Wrap(p.Logger)}

@@ -58,7 +58,7 @@ const lockReserveBytes = 1 << 20
 
 // checkGrowth checks that an entry has not grown the store beyond its quota.
 func (l *workload) checkGrowth(before, after *state) {
-	quota := l.world.Plan.QuotaBytes
+	quota := l.quota
 	ordinary := func(c change) bool {
 		_, _, lock := kvapi.SplitLock([]byte(c.value))
 		return c.gone == "" && !lock && !kvapi.IsTicket([]byte(c.key))
@@ -73,7 +73,7 @@ func (l *workload) checkGrowth(before, after *state) {
 	from, to := before.machine.StateBytes(), after.machine.StateBytes()
 	if to > max(from, quota) {
 		l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the changes %v have grown the store from %d to %d bytes, and its quota is %d",
-			after.changes, from, to, l.world.Plan.QuotaBytes))
+			after.changes, from, to, l.quota))
 	}
 }
 
@@ -93,7 +93,7 @@ func (l *workload) checkQuotaRefusal(r *request) {
 		}
 	}
 	const others = 1 << 10
-	quota := int(l.world.Plan.QuotaBytes)
+	quota := int(l.quota)
 	if quota == 0 || size+r.quotaBytes+3*largest+others < quota {
 		r.fail(plan.TruthfulAnswers, fmt.Sprintf("the store had at most %d bytes, and its quota is %d", size, quota))
 	}

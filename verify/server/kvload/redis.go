@@ -23,6 +23,8 @@ import (
 type redisCommand struct {
 	words []string
 	parts []*redisCommand
+	// mark, unless it is empty, is a key that never exists, and that only this command reads. See search.pinMarked.
+	mark string
 	// raises is set if it is a script that ends with an error. It keeps its writes.
 	raises bool
 	// got is the reply, or nil if there is none to compare.
@@ -87,16 +89,18 @@ func (c *redisCommand) compare(t *trial, inScript bool) {
 	}
 }
 
-// script executes the commands in its arguments, each after its number of words. It then allocates as many bytes as its first
-// argument says, and raises an error if its second is not empty. Its declared keys only decide how the replica runs it.
-const script = `local replies, at = {}, 3
+// script reads the key in its first argument, and executes the commands from its fourth on, each after its number of words. It
+// then allocates as many bytes as its second says, and raises an error if its third is not empty. Its declared keys only decide
+// how the replica runs it.
+const script = `redis.call("EXISTS", ARGV[1])
+local replies, at = {}, 4
 while at <= #ARGV do
 	local words = tonumber(ARGV[at])
 	replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + words))
 	at = at + words + 1
 end
-string.rep("x", ARGV[1])
-if ARGV[2] ~= "" then error({err = ARGV[2]}) end
+string.rep("x", ARGV[2])
+if ARGV[3] ~= "" then error({err = ARGV[3]}) end
 return replies`
 
 const scriptError = "RAISED by the script"
@@ -115,10 +119,11 @@ func (u *user) anyTemplates() []string {
 func (u *user) drawScript() *redisCommand {
 	c := newRedisCommand(pick(u.Random, "EVAL", "EVAL", "EVAL", "EVAL", "EVAL_RO"), script)
 	c.raises = u.oneIn(10)
+	c.mark = u.newMark()
 
-	args := []string{strconv.Itoa(pick(u.Random, 0, 0, 0, costlyBytes)), ""}
+	args := []string{c.mark, strconv.Itoa(pick(u.Random, 0, 0, 0, costlyBytes)), ""}
 	if c.raises {
-		args[1] = scriptError
+		args[2] = scriptError
 	}
 	for range 1 + u.Random.IntN(3) {
 		templates := u.anyTemplates()
@@ -130,7 +135,7 @@ func (u *user) drawScript() *redisCommand {
 		args = append(append(args, strconv.Itoa(len(part.words))), part.words...)
 	}
 
-	keys := pick(u.Random, nil, []string{u.focus}, []string{u.focus}, []string{u.key(), u.key()})
+	keys := pick(u.Random, nil, []string{u.focus}, []string{u.focus, c.mark}, []string{u.key(), u.key(), c.mark})
 	c.words = slices.Concat(c.words, []string{strconv.Itoa(len(keys))}, keys, args)
 	return c
 }
@@ -146,10 +151,18 @@ func (u *user) drawPart(scriptOdds int) *redisCommand {
 func (u *user) drawMulti(scriptOdds int) *redisCommand {
 	c := newRedisCommand("MULTI")
 	for range 1 + u.Random.IntN(3) {
-		c.parts = append(c.parts, u.drawPart(scriptOdds))
+		part := u.drawPart(scriptOdds)
+		c.parts = append(c.parts, part)
+		c.mark = cmp.Or(c.mark, part.mark)
+	}
+	if c.mark == "" && len(c.parts) > 1 {
+		c.mark = u.newMark()
+		c.parts = append(c.parts, newRedisCommand("EXISTS", c.mark))
 	}
 	return c
 }
+
+func (u *user) newMark() string { return fmt.Sprint("m", u.unique()) }
 
 // connection is a user's connection to the Redis port of one replica.
 type connection struct {
@@ -203,11 +216,14 @@ func (c *connection) beginRedis(command *redisCommand, premise func(*trial)) *re
 	})
 	r.connection = c
 	r.script = command.hasScript()
+	r.mark = command.mark
 	return r
 }
 
 // redisRefusals are the codes of the errors that blame the cluster or the connection, and promise that nothing was done.
 var redisRefusals = []string{"-CLUSTERDOWN", "-BUSY", "-OOM", "-NOAUTH", "-CONFLICT", "-EXECABORT", "-NOSCRIPT"}
+
+const serialReusedReply = "-ERR the session has used this serial"
 
 // outcomeOf returns what a reply claims. The model must predict any error that is not a refusal.
 func (c *connection) outcomeOf(reply *respclient.Reply) caller.Outcome {
@@ -220,8 +236,8 @@ func (c *connection) outcomeOf(reply *respclient.Reply) caller.Outcome {
 
 	has := func(text string) bool { return strings.Contains(reply.Raw, text) }
 	// Redis has no code for the limits of sizes, memory and sessions.
-	tooLarge := c.mayRefuseSize() && (has("too large") || has("may write 1 MiB") || has("more than 1 MiB"))
-	forSession := has("cannot be used with ONCE") || has("used this serial")
+	tooLarge := c.mayRefuseSize() && (has("too large") || has("too many") || has("MiB"))
+	forSession := has("cannot be used with ONCE") || has(serialReusedReply)
 	unauthenticated := c.world.Plan.Secure && has("Protocol error")
 	if slices.ContainsFunc(redisRefusals, has) || has("nothing was done") || tooLarge || forSession || unauthenticated {
 		return refused
@@ -234,6 +250,9 @@ func (c *connection) finishRedis(r *request, command *redisCommand, reply *respc
 	outcome, text := c.outcomeOf(reply), replyText(reply)
 	if command.words[0] == "MULTI" && text == nullReply {
 		outcome = refused
+	}
+	if strings.HasPrefix(text, serialReusedReply) {
+		r.checkSerialReused()
 	}
 	if strings.HasPrefix(text, "-OOM") {
 		r.quotaBytes = command.bytes()
@@ -264,6 +283,10 @@ func (c *connection) pipeline(premise func(*trial), commands ...*redisCommand) (
 	var lines [][]string
 	var ends []int // of each command's lines
 	for _, command := range commands {
+		if name := command.words[0]; (name == "DEL" || name == "UNLINK") && len(command.words) < kv.TxnWritesMax {
+			command.mark = c.newMark()
+			command.words = append(command.words, command.mark)
+		}
 		requests = append(requests, c.beginRedis(command, premise))
 		lines = append(lines, command.words)
 		if command.words[0] == "MULTI" {
@@ -367,7 +390,7 @@ func (u *user) redisWatch() {
 			premise, guarded := c.watch()
 			multi := u.drawMulti(8)
 			if u.oneIn(10) {
-				multi.parts = append(multi.parts, newRedisCommand(pick(u.Random, "SET", "FLUSHALL", "NONSENSE")))
+				multi.parts = append(multi.parts, newRedisCommand(pick(u.Random, "MSET", "FLUSHALL")))
 				guarded = false
 			}
 			if u.oneIn(10) {
@@ -383,46 +406,52 @@ func (u *user) redisWatch() {
 	})
 }
 
-// redisTransaction runs an interactive transaction, which it may abandon. If that commits, all its replies must still hold.
+// redisTransaction runs interactive transactions, which it may abandon. Each begins with BEGIN, or is open under AUTOCOMMIT OFF.
 func (u *user) redisTransaction() {
 	u.connect(func(c *connection) {
-		var premise func(*trial)
-		guarded := true
-		if u.oneIn(5) {
-			premise, guarded = c.watch()
+		manual := u.oneIn(3)
+		open := !manual || c.succeeds("AUTOCOMMIT", "OFF")
+		for open && (manual || c.succeeds("BEGIN")) {
+			end := pick(u.Random, "COMMIT", "COMMIT", "COMMIT", "COMMIT", "ROLLBACK", "RESET", "AUTOCOMMIT ON")
+			c.interact(end)
+			open = (end == "COMMIT" || end == "ROLLBACK") && u.oneIn(3)
 		}
-		form := pick(u.Random, [2]string{"BEGIN", "COMMIT"}, [2]string{"BEGIN", "COMMIT"}, [2]string{"AUTOCOMMIT OFF", "AUTOCOMMIT ON"})
-		if !c.succeeds(strings.Fields(form[0])...) {
-			return
-		}
-
-		whole := newRedisCommand(form[0])
-		whole.parts = []*redisCommand{}
-		for range 1 + u.Random.IntN(4) {
-			part := u.drawPart(8)
-			reply := c.send(part.words...)
-			if c.outcomeOf(reply) == acknowledged { // a refused command leaves the transaction as it was
-				part.answer(reply, u.position())
-				whole.parts = append(whole.parts, part)
-			}
-			if u.oneIn(3) {
-				u.think()
-			}
-		}
-		if u.oneIn(8) {
-			c.send(pick(u.Random, "ROLLBACK", "RESET", "QUIT"))
-			c.send("COMMIT")
-			return
-		}
-
-		r := c.beginRedis(whole, premise)
-		r.connection = nil // its commit has an entry of its own
-		reply := c.send(strings.Fields(form[1])...)
-		r.finish(c.outcomeOf(reply), replyText(reply))
-		if !guarded || (r.outcome == acknowledged && replyText(reply) != okReply) {
-			r.forbid("a WATCH has failed, or its reply is unexpected")
-		}
+		c.send("COMMIT") // nothing is left to commit
 	})
+}
+
+// interact sends the commands of an open transaction, and then its end. If that commits, all replies must still hold.
+func (c *connection) interact(end string) {
+	var premise func(*trial)
+	guarded := true
+	if c.oneIn(5) {
+		premise, guarded = c.watch()
+	}
+
+	whole := newRedisCommand("BEGIN")
+	whole.parts = []*redisCommand{}
+	for range 1 + c.Random.IntN(4) {
+		part := c.drawPart(8)
+		reply := c.send(part.words...)
+		if c.outcomeOf(reply) == acknowledged { // a refused command leaves the transaction as it was
+			part.answer(reply, c.position())
+			whole.parts = append(whole.parts, part)
+		}
+		if c.oneIn(3) {
+			c.think()
+		}
+	}
+
+	r := c.beginRedis(whole, premise)
+	r.connection = nil // its commit has an entry of its own
+	reply := c.send(strings.Fields(end)...)
+	r.finish(c.outcomeOf(reply), replyText(reply))
+	switch {
+	case end == "ROLLBACK" || end == "RESET":
+		r.outcome = refused
+	case !guarded || (r.outcome == acknowledged && replyText(reply) != okReply):
+		r.forbid("a WATCH has failed, or the reply is unexpected")
+	}
 }
 
 // redisSession sends writes with ONCE.

@@ -280,7 +280,7 @@ func (m redisModel) oneKey(name, key string, old kv.Reply, args []string) string
 	case "GETEX":
 		if len(args) == 1 && old.Deadline != 0 { // PERSIST
 			m.write(kv.OpExpire, key, "", 0)
-		} else if len(args) == 2 {
+		} else if len(args) == 2 && exists {
 			m.write(kv.OpExpire, key, "", m.ttlOf(args[0], args[1]))
 		}
 		m.silent = m.silent || len(args) == 1
@@ -453,7 +453,7 @@ func (m redisModel) expire(name, key string, old kv.Reply, args []string) string
 	case number(args[0]) < 0:
 		return count(m.remove(key))
 	}
-	return count(m.write(kv.OpExpire, key, "", ttl))
+	return count(old.Version != 0 && m.write(kv.OpExpire, key, "", ttl))
 }
 
 // timeLeft returns the reply that the client has got to TTL or one of its variants, if that is a possible one.
@@ -472,7 +472,7 @@ func (m redisModel) timeLeft(name string, key kv.Reply) string {
 	if form.absolute {
 		left = time.UnixMilli(n * unit.Milliseconds()).Sub(m.request.date)
 	}
-	if form.absolute || m.since < math.MaxInt || len(m.written) > 0 {
+	if form.absolute || m.since < math.MaxInt || m.stage.isEntry() || m.request.mark != "" {
 		// The answer counts from a later or an earlier moment than that at which the request takes effect.
 		unit += m.request.ended
 	}

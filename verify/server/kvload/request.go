@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/verify/caller"
 )
@@ -18,6 +19,9 @@ const (
 // A stage is a place in a history at which a request can take effect. Stage 2i is state i, and stage 2i-1 is the entry that
 // leads to it.
 type stage int
+
+// never is the last stage of a request that need not take effect.
+const never stage = math.MaxInt
 
 func stageOf(state int) stage { return stage(2 * state) }
 
@@ -49,6 +53,8 @@ type request struct {
 	late bool
 	// stale is set if it is a read that may miss recent writes, and unclocked if it passes no replica's wall clock to the store.
 	stale, unclocked bool
+	// reusesSerial is set if the client has given it the serial of another request.
+	reusesSerial bool
 	// quotaBytes is about how much it would have added to the store, if an answer has blamed the quota.
 	quotaBytes int
 
@@ -57,6 +63,7 @@ type request struct {
 	// connection is nil unless it is a Redis command, and script is set if it runs one.
 	connection *connection
 	script     bool
+	mark       string // see redisCommand
 
 	mismatch string // why its latest trial has failed, for reports
 }
@@ -69,7 +76,7 @@ func (r *request) String() string {
 // effect before that.
 func (u *user) begin(what string, writes bool, model func(*trial)) *request {
 	r := &request{load: u.workload, history: u.history, client: u.Name, what: what, model: model, writes: writes,
-		began: u.world.Now(), date: time.Now(), last: math.MaxInt}
+		began: u.world.Now(), date: time.Now(), last: never}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r.first = stageOf(len(u.history.states) - 1)
@@ -108,6 +115,13 @@ func (r *request) forbid(why string) {
 	r.outcome = refused
 }
 
+// checkSerialReused checks an answer that blames the request's serial. A retry must get the original reply instead.
+func (r *request) checkSerialReused() {
+	if !r.reusesSerial {
+		r.fail(plan.ExactlyOnce, "an attempt was refused as another command with the same serial")
+	}
+}
+
 func (r *request) fail(p plan.Property, problem string) {
 	r.load.world.Fail(p, fmt.Sprintf("%v\n%s", r, problem))
 }
@@ -122,7 +136,7 @@ func (r *request) allowAge(age time.Duration) {
 
 // pin records the index in the answer to a request. If it is not exact, the request may have taken effect earlier.
 func (r *request) pin(index uint64, exact bool) {
-	if r.outcome != acknowledged {
+	if r.outcome != acknowledged || r.history.cluster.Origin == serversim.Unrelated {
 		return
 	}
 	r.load.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -34,8 +33,8 @@ type trial struct {
 }
 
 type writtenKey struct {
-	key string
-	by  *request
+	change
+	by *request
 }
 
 func newTrial(h *history, s stage) *trial {
@@ -66,7 +65,7 @@ func (t *trial) try(r *request) *trial {
 // Changed implements kv.Observer, as do Applied and Restored.
 func (t *trial) Changed(c kv.Change) {
 	if c.Gone != kv.GoneExpired {
-		t.written = append(t.written, writtenKey{string(c.Key), t.request})
+		t.written = append(t.written, writtenKey{change{key: string(c.Key), value: string(c.Value), gone: c.Gone}, t.request})
 	}
 }
 
@@ -104,7 +103,7 @@ func (t *trial) get(key string) kv.Reply { return t.do(kv.Command{Op: kv.OpGet, 
 
 // requireUnchanged requires that nobody else has written a key since the state at a position, even if that was undone.
 func (t *trial) requireUnchanged(key string, since int) {
-	ownWrite := slices.Contains(t.written, writtenKey{key, t.request})
+	ownWrite := slices.ContainsFunc(t.written, func(w writtenKey) bool { return w.key == key && w.by == t.request })
 	if ownWrite || since > t.stage.before() {
 		return
 	}
@@ -133,6 +132,9 @@ func (t *trial) distance() (distance int) {
 	if len(t.members) == 0 {
 		return len(keys)
 	}
+	if t.members[0].connection != nil {
+		distance = t.missingSteps()
+	}
 
 	slices.Sort(keys)
 	revision := t.history.states[t.stage.before()].machine.Revision()
@@ -148,6 +150,20 @@ func (t *trial) distance() (distance int) {
 		}
 	}
 	return distance
+}
+
+// missingSteps counts the changes that the trial's entry has overwritten again, and that none of its requests has made.
+func (t *trial) missingSteps() (missing int) {
+	made := slices.Clone(t.written)
+	for _, step := range t.target().overwritten {
+		i := slices.IndexFunc(made, func(w writtenKey) bool { return w.change == step })
+		if i < 0 {
+			missing++
+		} else {
+			made = slices.Delete(made, i, i+1)
+		}
+	}
+	return missing
 }
 
 func (t *trial) sameDeadline(a, b uint64) bool {
@@ -224,13 +240,27 @@ func (t *trial) checkTimeLeft(key kv.Reply, left, unit time.Duration) {
 		most += r.ended
 	}
 	t.require(left <= max(most, 0)+unit && left >= most-3*r.ended-unit, "the key has %v left", most)
-	if r.stale || t.moved || left <= unit {
-		return
+	if !t.moved && left > unit {
+		t.checkPromise(key.Deadline, left-unit)
 	}
+}
 
-	// A later leader's clock may have been running fast ever since the write, which took less than a second.
-	states := t.history.states
-	write := sort.Search(len(states)-1, func(i int) bool { return states[i].machine.Revision() >= key.Version })
-	origin := min(states[write].at-time.Second, r.began)
-	t.requireAlive(key.Deadline, origin+slowest(r.began-origin+left-unit))
+// checkLogTime checks the log time that a read reports. Any deadline may be compared with it, so the next few entries stand for some.
+func (t *trial) checkLogTime(now uint64) {
+	const deadlines = 8
+	later := t.history.states[t.stage.after()+1:]
+	for _, s := range later[:min(len(later), deadlines)] {
+		if s.machine.Time() > now+slackTicks {
+			t.checkPromise(s.machine.Time(), t.request.load.durationOf(s.machine.Time()-now))
+		}
+	}
+}
+
+// checkPromise requires that a deadline was at least as far away as a read has said, unless that is stale. A later leader's clock
+// may have been running fast ever since the last entry of the read's state, which took less than a second to commit.
+func (t *trial) checkPromise(deadline uint64, left time.Duration) {
+	if r := t.request; !r.stale {
+		origin := min(t.target().at-time.Second, r.began)
+		t.requireAlive(deadline, origin+slowest(r.began-origin+left))
+	}
 }

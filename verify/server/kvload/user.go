@@ -60,13 +60,20 @@ var kinds = map[plan.Protocol][]kind{
 	},
 }
 
-// visit makes a request, alone or in a crowd, and then reads at any replica what has become of it.
+// crowdsMax bounds the crowds at one time. During an outage they would pile up, and only make the run expensive.
+const crowdsMax = 3
+
+// visit makes a request, alone or in a crowd. It may read first, and then reads at any replica what has become of it.
 func (u *user) visit() {
 	k := pick(u.Random, u.mix.kinds...)
 	u.focus = pick(u.Random, u.mix.keys...)
-	u.slot = u.Slot()
 	u.expiry = 0
-	if u.oneIn(u.mix.crowdOdds) {
+	if u.oneIn(4) {
+		u.read()
+	}
+
+	u.slot = u.Slot()
+	if u.oneIn(u.mix.crowdOdds) && u.crowds.Load() < crowdsMax {
 		u.crowd(k)
 	} else {
 		k.request(u)
@@ -95,6 +102,9 @@ func (u *user) read() {
 
 // crowd lets several clients make requests of one kind at once, so that they share batches and entries, and fill queues.
 func (u *user) crowd(k kind) {
+	u.crowds.Add(1)
+	defer u.crowds.Add(-1)
+
 	padding := 0
 	if u.world.Plan.Large && u.world.Plan.Short == "" && u.oneIn(6) {
 		padding = 128 << 10 // together they exceed the log's memory
@@ -138,6 +148,7 @@ func (u *user) think() {
 	rival.focus = u.focus
 	for range pick(u.Random, 0, 0, 1, 1, 2) {
 		rival.slot = rival.Slot()
+		rival.preferLeader()
 		rival.atReplica(func(e embedded) {
 			e.write("Submit", rival.command(pick(u.Random, kv.OpPut, kv.OpDelete, u.mix.ops[0])))
 		})
@@ -182,9 +193,13 @@ func (u *user) useSession(session uint64, draw func(fresh bool) (*request, attem
 		}
 
 		r, send := draw(reuses)
+		r.reusesSerial = reuses
 		first, own := "", serial
 		repeat := func() {
 			u.slot = u.Slot()
+			if r.outcome == refused && r.quotaBytes == 0 { // so only this attempt may take effect
+				r.first = stageOf(u.position())
+			}
 			answer := send(session, own)
 			first = cmp.Or(first, answer)
 			if answer != "" && answer != first && !u.history.cluster.Ended() {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/verify/server/simclient"
 )
 
@@ -36,7 +39,9 @@ func (l *workload) startWatchers(h *history, clients *goClients) {
 	}
 	stream := func(w *watcher, ctx context.Context) error { return w.stream(ctx, through) }
 
-	for _, follow := range []func(*watcher, context.Context) error{stream, (*watcher).poll} {
+	// The watches of one replica wait together, so some runs have many.
+	all := []func(*watcher, context.Context) error{stream, (*watcher).poll}
+	for _, follow := range slices.Repeat(all, pick(l.world.NewRandom(), 1, 1, 3)) {
 		w := &watcher{user: l.newUser(h, clients, "a watch")}
 		l.mu.Lock()
 		l.watchers = append(l.watchers, w)
@@ -158,7 +163,7 @@ func (w *watcher) checkEnd(err error, from uint64) {
 	}
 }
 
-// poll follows the changes with long polls at random members.
+// poll follows the changes at random members: with long polls, and with brief streams that it resumes as a browser would.
 func (w *watcher) poll(ctx context.Context) error {
 	o := w.options
 	q := httpRequest{method: http.MethodGet, path: "/v1/watch"}.with("wait", (3 * w.world.Plan.ElectionTimeout()).String())
@@ -170,7 +175,11 @@ func (w *watcher) poll(ctx context.Context) error {
 
 	for from := o.From; w.pause(ctx) && !w.oneIn(30); {
 		next := q
-		if from != 0 {
+		switch {
+		case from > 1 && w.oneIn(4):
+			next = q.with("from", "1")
+			next.header = []string{"Accept", "text/event-stream", "Seaworthy-Brief", "1", "Last-Event-ID", fmt.Sprint(from - 1)}
+		case from != 0:
 			next = q.with("from", fmt.Sprint(from))
 		}
 		attempt, cancel := context.WithTimeout(ctx, 10*w.world.Plan.ElectionTimeout())
@@ -178,22 +187,44 @@ func (w *watcher) poll(ctx context.Context) error {
 		r, err := w.sendWithin(attempt, next)
 		cancel()
 
-		var answer struct {
-			Changes []kv.EntryChange
-			Next    uint64
-		}
 		switch {
 		case err == nil && r.Status == http.StatusGone:
 			return errors.New(r.String())
-		case err == nil && r.Status == http.StatusOK && json.Unmarshal([]byte(r.Body), &answer) == nil:
-			for i := range answer.Changes {
-				w.deliver(&answer.Changes[i])
+		case err == nil && r.Status == http.StatusOK:
+			for _, page := range pagesOf(r) {
+				for i := range page.Changes {
+					w.deliver(&page.Changes[i])
+				}
+				w.checkProgress(from, page.Next)
+				from = page.Next
 			}
-			w.checkProgress(from, answer.Next)
-			from = answer.Next
 		}
 	}
 	return ctx.Err()
+}
+
+// A page is the answer to a long poll, or one event of a stream.
+type page struct {
+	Changes []kv.EntryChange
+	Next    uint64
+}
+
+// event matches a complete server-sent event.
+var event = regexp.MustCompile(`id: (\d+)\n(?:event: .*\n)?((?:data: .*\n)+)\n`)
+
+// pagesOf returns the pages of a response. One that is not valid JSON has no changes, so the watch misses them.
+func pagesOf(r *caller.Response) (pages []page) {
+	if r.Header.Get("Content-Type") == "application/json" {
+		pages = make([]page, 1)
+		_ = json.Unmarshal([]byte(r.Body), &pages[0])
+		return pages
+	}
+	for _, parts := range event.FindAllStringSubmatch(r.Body, -1) {
+		p := page{Next: uint64(number(parts[1])) + 1}
+		_ = json.Unmarshal([]byte(strings.ReplaceAll("\n"+parts[2], "\ndata: ", "")), &p.Changes)
+		pages = append(pages, p)
+	}
+	return pages
 }
 
 // checkProgress checks the index from which a long poll is told to continue.
@@ -206,7 +237,7 @@ func (w *watcher) checkProgress(from, next uint64) {
 	switch {
 	case from != 0 && from < fork && next > fork: // the fork may have undone changes that the watch had delivered
 		w.world.Fail(plan.Forks, fmt.Sprintf("a long poll has gone from index %d to %d, but a new history began at %d", from, next, fork))
-	case next > max(from, h.last+1) || (missed != nil && missed.index < next):
+	case next < from || next > max(from, h.last+1) || (missed != nil && missed.index < next):
 		w.world.Fail(plan.Watches, fmt.Sprintf("a long poll has gone from index %d to %d, but the log ends at %d, and its next change is %v",
 			from, next, h.last, missed))
 	}
