@@ -77,13 +77,17 @@ func (d deaf) Apply(index, now uint64, command, reply []byte) []byte {
 	return d.Machine.Apply(index, now, command, reply)
 }
 
-// boastful adds one to the version in each reply to a command.
+// boastful adds one to the version in each reply to a put of the first key.
 type boastful struct{ *kv.Machine }
 
 func (b boastful) Apply(index, now uint64, command, reply []byte) []byte {
 	var r kv.Reply
 	_ = kv.DecodeReply(b.Machine.Apply(index, now, command, nil), &r)
-	r.Version++
+	var c kv.Command
+	_ = kv.DecodeCommand(command, &c)
+	if c.Op == kv.OpPut && string(c.Key) == firstKey {
+		r.Version++
+	}
 	return kv.AppendReply(reply, &r)
 }
 

@@ -1,0 +1,95 @@
+package kvload
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/verify/caller"
+)
+
+// logOf returns a history whose entries append texts to one key.
+func logOf(texts ...string) *history {
+	h := &history{cluster: &serversim.Cluster{Origin: serversim.Founded}, states: []*state{{machine: kv.New(kv.DefaultLimits())}}}
+	for i, text := range texts {
+		s := &state{index: uint64(i + 1), machine: h.tip().machine.Clone(), command: appendOf(text)}
+		changes := &recorder{index: s.index}
+		s.machine.Observe(changes)
+		s.machine.Apply(s.index, 0, kv.AppendCommand(nil, &s.command), nil)
+		s.changes = changes.changes
+		h.states = append(h.states, s)
+	}
+	return h
+}
+
+func appendOf(text string) kv.Command {
+	return kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{{Op: kv.OpAppend, Key: []byte(firstKey), Value: []byte(text)}}}
+}
+
+// appends returns a request that has begun at one state and has ended at another.
+func appends(text string, outcome caller.Outcome, from, to int) *request {
+	r := &request{writes: true, outcome: outcome, first: stageOf(from), last: never, model: func(t *trial) { t.do(appendOf(text)) }}
+	if outcome == acknowledged {
+		r.last = stageOf(to)
+	}
+	return r
+}
+
+func reads(want string, from, to int) *request {
+	return &request{outcome: acknowledged, first: stageOf(from), last: stageOf(to), model: func(t *trial) {
+		t.require(string(t.get(firstKey).Value) == want, "another value")
+	}}
+}
+
+// pipelined makes the requests a pipeline of Redis commands at a replica.
+func pipelined(slot int, requests ...*request) []*request {
+	c := &connection{slot: slot}
+	var previous *request
+	for _, r := range requests {
+		r.connection = c
+		r.script = true // so that they may share a write
+		r.after = previous
+		previous = r
+	}
+	return requests
+}
+
+func TestJudge(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		log      string // the text of each entry
+		requests []*request
+		want     plan.Property
+	}{
+		{"concurrent requests", "a b", []*request{appends("b", acknowledged, 0, 2), appends("a", acknowledged, 0, 2), reads("a", 0, 2)}, ""},
+		{"unknown outcomes", "a", []*request{appends("a", unknown, 0, 0), appends("b", unknown, 0, 0)}, ""},
+		{"equal writes", "a b a", []*request{appends("a", unknown, 0, 0), appends("a", acknowledged, 0, 1), appends("b", unknown, 0, 0)}, ""},
+		{"stale read", "a b", []*request{appends("a", unknown, 0, 0), appends("b", unknown, 0, 0), reads("a", 2, 2)}, plan.Linearizability},
+		{"read of the future", "a", []*request{appends("a", unknown, 0, 0), reads("a", 0, 0)}, plan.Linearizability},
+		{"lost write", "a", []*request{appends("a", unknown, 0, 0), appends("b", acknowledged, 0, 1)}, plan.Linearizability},
+		{"write before its call", "a", []*request{appends("a", unknown, 1, 1)}, plan.ExactlyOnce},
+		{"repeated write", "a a", []*request{appends("a", acknowledged, 0, 2)}, plan.ExactlyOnce},
+		{"refused write", "a", []*request{appends("a", refused, 0, 1)}, plan.TruthfulAnswers},
+		{"merged pipeline", "ab", pipelined(0, appends("a", acknowledged, 0, 1), reads("a", 0, 1), appends("b", acknowledged, 0, 1)), ""},
+		{"reordered pipeline", "b a", pipelined(0, appends("a", acknowledged, 0, 2), appends("b", acknowledged, 0, 2)), plan.ExactlyOnce},
+		{"entry of two replicas", "ab", append(pipelined(0, appends("a", unknown, 0, 0)), pipelined(1, appends("b", unknown, 0, 0))...),
+			plan.ExactlyOnce},
+		// Either "a" explains the first entry, but only one can share the second with "b".
+		{"equal writes at two replicas", "a ab", append(pipelined(0, appends("a", acknowledged, 0, 2)),
+			pipelined(1, appends("a", acknowledged, 0, 2), appends("b", acknowledged, 0, 2))...), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h := logOf(strings.Fields(c.log)...)
+			h.requests = c.requests
+			for i, r := range h.requests {
+				r.number = i + 1
+			}
+			got, detail := judge(h)
+			if got != c.want {
+				t.Errorf("got %q, want %q\n%s", got, c.want, detail)
+			}
+		})
+	}
+}
