@@ -58,7 +58,12 @@ func (r *Raft) handleConfigure(s *Settings, out *Ready) error {
 		r.agreed = next
 	}
 	r.setLimits(&s.Limits, out)
+
+	// A shorter timeout may turn a write that is already waiting into a stall.
+	wasStalled := r.diskStalled()
 	r.setTiming()
+	r.reportStall(wasStalled, out)
+
 	// With the new settings a timer may already be due.
 	r.handleTick(&Input{}, out)
 	return nil

@@ -38,3 +38,26 @@ func TestDiskMovesWithASnapshot(t *testing.T) {
 		t.Errorf("it stalls for %d ticks", r.Raft.disk.waitTicks)
 	}
 }
+
+// A write that has been waiting is a stall by the measure of a shorter election timeout, and is reported as one.
+func TestShorterTimeoutReportsAStall(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	x := l%3 + 1
+	r := c.replicas[x]
+	r.auto = false
+	c.propose(l, 1)
+	c.run(int(r.stallTicks()) - 2)
+	if r.diskStalled() {
+		t.Fatal("the disk is stalled too early")
+	}
+
+	s := r.Settings()
+	s.ElectionTicks, s.HeartbeatTicks = 6, 2
+	for _, s.Everywhere = range []bool{false, true} {
+		c.step(x, Input{Kind: InputConfigure, Settings: s})
+	}
+	if n := c.happened(x, Event{EventDiskStalled, x}); !r.diskStalled() || n != 1 {
+		t.Errorf("stalled: %t, with %d reports", r.diskStalled(), n)
+	}
+}
