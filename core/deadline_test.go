@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/internal/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
 )
 
 // duties describes the actions in a Ready, or returns "".
@@ -71,7 +72,7 @@ func checkDeadline(t *testing.T, r *Raft) (next uint32) {
 // In every state that chaos leads to, a host may sleep until the deadline.
 func TestNothingHappensBeforeTheDeadline(t *testing.T) {
 	long := 0
-	for seed := uint64(1); seed <= chaosSeeds(t, 25); seed++ {
+	for seed := uint64(1); seed <= testsize.Scale[uint64](2, 6, 25); seed++ {
 		c := newChaos(t, 1000+seed)
 		for i := range 1200 {
 			c.quarter()

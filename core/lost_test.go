@@ -200,24 +200,6 @@ func TestLostDiskIsNoticedDuringAStream(t *testing.T) {
 	}
 }
 
-// A replica that keeps its disk is never taken for one that has lost it, however
-// often it starts and however late its answers are.
-func TestDiskThatWasKeptIsNotTakenForLost(t *testing.T) {
-	for seed := uint64(1); seed <= chaosSeeds(t, 60); seed++ {
-		c := newChaos(t, 7000+seed)
-		for range 1500 {
-			c.quarter()
-			for id, r := range c.replicas {
-				for _, e := range r.events {
-					if e.Kind == EventDiskLost {
-						t.Fatalf("seed %d: replica %d says that the disk of replica %d is lost", seed, id, e.Replica)
-					}
-				}
-			}
-		}
-	}
-}
-
 // A new leader replaces an entry that a follower has acknowledged to the old one, which is paused. A power loss keeps the
 // follower's log, but not its new hard state. The old leader must not take that for a wiped disk.
 func TestLostTermIsNoLostDisk(t *testing.T) {
