@@ -26,7 +26,7 @@
 // Raft's safety properties, and those of the code around a replica, are checked after every event. The first violation ends
 // the run, and [Failure] names and explains the property.
 //
-// The focus "tiny" selects another kind of run, which is about ten times as cheap. It has only replicas, on disks in memory, and
+// The focus "tiny" selects another kind of run, which costs less than a tenth as much. It has only replicas, on disks in memory, and
 // checks only their safety under faults.
 //
 // # What you can replace
@@ -152,7 +152,8 @@ package sim
 //	drift           a replay's first departure from its tape; for clocks, the difference in rate
 //	clog, swizzle   to hold a link's packets and release them later; to clog replicas in one order and release them in
 //	                another (from FoundationDB)
-//	rough run       a short run with tiny limits
+//	rough run       a short run with small limits, and reflexes
+//	tiny run        a run of replicas alone; see sim/internal/tiny
 //	reflex          a rule that injects a fault at an event
 //	trial           a fault on a copy of a replica
 //	drill           a liveness check after recovery
@@ -160,17 +161,12 @@ package sim
 //	exemption       a situation in which a check is skipped
 //	story           the few events that caused a violation
 
-// To add a fault
+// If a hunt misses a mistake
 //
-// Add it as a reflex; ReactPause is a short one to copy.
-//
-//  1. Append the reaction and its name in sim/internal/plan/reflex.go.
-//  2. In sim/scenario/rough.go, list the kinds of fault that it needs in reactionFaults. Random scenarios then include the
-//     reaction. They do so more often if you list it in one of that file's themes.
-//  3. Carry it out in strike in fault_reflex.go. Draw each decision from w.source, so that runs replay and shrink. The fault
-//     must end when the cluster heals.
-//  4. Describe it in sim/scenario/reflex.go and docs/testing/fault-model.md.
-//  5. Add a bug to the bank that only this fault exposes, and check that make hunt SEEDS=2000 passes without the bug.
+// Look for a general rule or a lower constant, and do not add a reflex. A new fault of the core or the replica belongs in
+// sim/internal/tiny/faults.go, where it may follow any event; one that needs files or clients belongs in fault_nemesis.go. Draw each
+// decision from the run's source, so that runs replay and shrink. Describe the fault in docs/testing/fault-model.md, add a bug to the
+// bank that only it exposes, and check that make hunt SEEDS=2000 passes without the bug.
 //
 // If a check cannot hold in some situation, give that exemption its own if, a row in internal/check/exempt that says what it
 // leaves undetected, and a call of excuse. Then plant the mistake that it could hide, and hunt for it.

@@ -31,7 +31,6 @@ type reflexes struct {
 	strays           []strays   // likewise
 	filters          uint32     // counts the filters; only the latest is in effect
 	lagging          *host      // its disk stalls until the power fails; nil if there is none
-	churns, churned  int        // how many more elections the current churn waits for, and the replica that it aims at
 }
 
 type reflex struct {
@@ -59,8 +58,6 @@ const (
 	reactRelease
 	reactUnfilter
 	reactBlackOut
-	reactRequests
-	reactMoveLeader
 )
 
 func (r *reflexes) begin() {
@@ -99,10 +96,6 @@ func (r *reflexes) saw(t trigger, h *host) {
 	}
 	if t == triggerAhead && h == r.lagging {
 		r.later(r.upTo(4), reactBlackOut, h.index, 0)
-	}
-	if t == triggerLeader && r.churns > 0 {
-		r.churns--
-		r.later(r.upTo(2), reactRequests, r.churned, 0)
 	}
 	for i := range r.list {
 		if x := &r.list[i]; x.on == t {
@@ -236,8 +229,6 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		r.lag(h, l)
 	case do == plan.ReactFill && has(scenario.FaultDiskFull):
 		r.rare.fill(h.index)
-	case do == plan.ReactChurn:
-		r.churn(h)
 	case do == plan.ReactRequest:
 		r.request(-1)
 	case do == plan.ReactBurst:
@@ -248,21 +239,33 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		n.start(w.latestFault, h.index) // each driver ignores the other's kinds
 		r.rare.start(w.latestFault, h.index)
 	case do == plan.ReactEnd && w.now >= w.scenario.FaultNanos/3:
-		w.faultsCutShort, w.staysDown = true, h
-		if l >= 0 && w.source.Chance(r.details, 1, 2) {
-			w.staysDown = &w.hosts[l]
-		}
+		r.endFaults(h, l)
 	case do == reactBlackOut:
 		r.blackOut(h)
-	case do == reactRequests:
-		r.churnRequests(h)
-	case do == reactMoveLeader:
-		r.moveLeader(h, l)
 	case do == reactCampaign:
 		r.operator.send(plan.OpCampaign, h.index, core.Change{}, 0)
 	case do == reactRelease:
 		h.disk.stalledUntil = 0
 		h.replanSync()
+	}
+}
+
+// endFaults ends the fault phase, and chooses the first replica to stay down: h, the leader, or a third, without which the
+// leader depends on h.
+func (r *reflexes) endFaults(h *host, leader int) {
+	w := r.w
+	w.faultsCutShort = true
+	w.staysDown = h
+	if leader < 0 {
+		return
+	}
+
+	if w.source.Chance(r.details, 1, 2) {
+		w.staysDown = &w.hosts[leader]
+	}
+	others := w.electorate() &^ (1<<h.index | 1<<leader)
+	if others != 0 && w.source.Chance(w.stream("reflex/end", 0, 0), 2, 3) {
+		w.staysDown = &w.hosts[nth(others, 0)]
 	}
 }
 

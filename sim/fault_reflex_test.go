@@ -97,8 +97,8 @@ func TestRoughRunsGetSomewhere(t *testing.T) {
 	}
 }
 
-// Rough runs reach the states that their aims are for.
-func TestRoughRunsReachTheirAims(t *testing.T) {
+// Rough runs reach states that need a narrow window.
+func TestRoughRunsReachRareStates(t *testing.T) {
 	testsize.Slow(t)
 	missing := []check.Mark{check.MarkSnapshotInterrupted, check.MarkChunkRepeated, check.MarkChunkStray,
 		check.MarkStateAhead}

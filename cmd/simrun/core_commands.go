@@ -84,9 +84,9 @@ A bug can make a run huge, so each phase has a budget:
   memory     The garbage collector aims at 512 MiB for each worker, plus 512 MiB,
              unless you set GOMEMLIMIT.
 
-Five seeds in six are rough runs: short, with tiny logs and limits, and with
+Five seeds in six are rough runs: short, with small logs and limits, and with
 faults at narrow windows. --focus=-rough runs only the long, ordinary scenarios.
-Without --focus, each seed also gets ten tiny runs, which check only the safety
+Without --focus, each seed also gets 16 tiny runs, which check only the safety
 of the protocol. They take about half of the time.
 
 --focus names features that every scenario must have, as comma-separated words

@@ -42,6 +42,13 @@ func (c *Checker) OnKept(i int, applied core.EntryID) {
 	}
 }
 
+// OnWake must be called just before replica i, which is r, gets the n ticks that its host has slept through.
+func (c *Checker) OnWake(i int, r Sleeper, n uint64) {
+	if !c.off {
+		c.report(c.checkSleep(i, r, n))
+	}
+}
+
 // OnReceive must be called just before replica i receives m, which has arrived intact.
 func (c *Checker) OnReceive(i int, m *core.Message) {
 	if !c.off {

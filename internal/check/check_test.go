@@ -922,7 +922,7 @@ var broken = []breakage{
 func TestCheckerFires(t *testing.T) {
 	fired := map[string]bool{}
 	for _, b := range slices.Concat(broken, brokenConfigurations, brokenReads, brokenSnapshots, brokenRepeats, brokenNearExemptions,
-		brokenDurability) {
+		brokenDurability, brokenDeadlines) {
 		t.Run(strings.ReplaceAll(b.name, " ", "-"), func(t *testing.T) {
 			n := b.replicas
 			if n == 0 {

@@ -7,7 +7,7 @@
 //
 //	a process starts         OnLost or OnCorrupted (if its disk has lost data), OnRestart, OnKept, OnPersistent
 //	just before an input     OnReceive, OnPropose, OnRead, OnCompleted, OnRequest, OnResign, OnTakeSnapshot,
-//	                         OnPatience, OnEvict
+//	                         OnPatience, OnEvict, OnWake
 //	the replica's output     OnSend, OnSubmit, OnTask, OnAnswer, OnAnswered, OnResigned, OnTransferred,
 //	                         OnMembers, OnEvent, OnSaveFailed, OnError
 //	just after an input      OnLease, OnRequested
@@ -54,6 +54,7 @@
 //	snapshot_pace.go         how rarely and how often snapshots may be taken
 //	snapshot_release.go      which snapshots are kept
 //	compaction.go            how much log is kept
+//	deadlines.go             a sleeping host misses nothing
 //	writes.go                needless writes
 //	resends.go               what a peer already has
 //	resends_entries.go         entries

@@ -109,6 +109,10 @@ var (
 	PropertyAudience = Property{"Majority Heard",
 		"A leader steps down after an election timeout without contact with a majority."}
 
+	// Sleeping hosts: deadlines.go.
+	PropertyDeadline = Property{"Deadline",
+		"A replica does nothing by itself before the deadline that it reports, and a leader's deadline is no later than its next heartbeat."}
+
 	// Transfers of leadership: transfers.go.
 	PropertyTransfer = Property{"Leadership Transfer",
 		"While a leader transfers its leadership it takes no proposals, and the transfer succeeds or is given up within an election timeout."}

@@ -19,7 +19,7 @@ func (o *Options) builtIn() bool {
 }
 
 // tinyRunsEach is the number of tiny runs that take about as much CPU time as the own run of an average seed.
-const tinyRunsEach = 10
+const tinyRunsEach = 16
 
 // addsTinyRuns reports whether seeds get tiny runs. A focus turns that off, because tiny runs would ignore it.
 func (o *Options) addsTinyRuns() bool { return o.builtIn() && o.Focus == "" }

@@ -80,7 +80,7 @@ var Features = []Feature{
 	{"G", "transfer", "leadership transfers on request", focusTransfer, nil},
 	{"H", "recovery", "recovery after the faults (every run has this)", focusRecovery, nil},
 	{"F", "few", "a random subset of the faults (every run has this)", focusSwarm, nil},
-	{"N", "rough", "tiny logs, and faults at narrow windows (most seeds of a plain hunt)", focusRough, nil},
+	{"N", "rough", "small logs, and faults at narrow windows (most seeds of a plain hunt)", focusRough, nil},
 	{"T", FocusTiny, "only replicas and their safety (half of a plain hunt); takes no other feature", focusTiny, nil},
 }
 

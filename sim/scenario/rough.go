@@ -9,75 +9,29 @@ import (
 )
 
 // Most bugs that survive a first hunt need a narrow window, and a long run spends nearly all its time outside any such
-// window. A rough run lasts a few dozen election timeouts. It has few clients, tiny logs and limits, and reflexes that
-// strike again and again at the moments when replicas change.
+// window. A rough run lasts a few dozen election timeouts. It has few clients, small logs and limits, and some reflexes,
+// most of which pair any moment with any reaction.
 //
-// A rough scenario starts as an ordinary one, so everything that an ordinary scenario can have may be in it. It then
-// gets some themes, each of which tightens the parameters of one subject and adds reflexes for it.
+// A rough scenario starts as an ordinary one, so everything that an ordinary scenario can have may be in it.
 
-// A theme is one subject of a rough scenario.
-type theme struct {
-	name      string
-	focus     Focus  // the features that call for it
-	percent   uint32 // of the rough scenarios that have it
-	tighten   func(draw, *Scenario)
-	moments   []string
-	reactions []string
-}
-
-var themes = [...]theme{
-	{"elections", focusPartition | focusOneWay, 40, draw.roughElections,
-		[]string{"leader", "leader", "candidate", "pre-candidate", "vote", "step-down"},
-		[]string{"cut-off", "flap", "flap", "rival", "rival", "filter", "filter", "time-out", "hold-sync",
-			"crash", "fault"}},
-	{"divergence", focusDevices, 40, draw.roughDisks,
-		[]string{"leader", "proposal", "entries", "truncate", "unsynced", "step-down"},
-		[]string{"strand", "strand", "flap", "hold-sync", "hold-sync", "reconnect", "filter", "power-loss"}},
-	{"snapshots", focusSnapshot, 50, draw.roughSnapshots,
-		[]string{"chunk", "chunk", "install", "publish", "restore", "leader", "step-down"},
-		[]string{"snapshot", "snapshot", "strand", "cut-off", "flap", "hand-back", "echo", "filter", "hold-sync",
-			"stall-apply", "crash", "tear"}},
-	{"members", focusMembers, 50, draw.roughMembers,
-		[]string{"members", "joint", "joint", "committed", "leader"},
-		[]string{"cut-off", "cut-half", "cut-half", "strand", "strand", "filter", "crash", "snapshot", "request",
-			"burst", "end"}},
-	{"transfers", focusTransfer, 25, draw.roughTransfers,
-		[]string{"transfer", "timeout-now", "candidate", "leader"},
-		[]string{"hand-back", "hand-back", "request", "filter", "echo", "hold-sync", "cut-off", "crash"}},
-	{"power", focusPower | focusCrash, 30, draw.roughPower,
-		[]string{"truncate", "vote", "install", "publish", "entries", "unsynced", "start"},
-		[]string{"tear", "tear", "power-loss", "crash"}},
-	{"damage", focusDamage | focusBeyond, 15, draw.roughDamage,
-		[]string{"entries", "leader", "publish", "install", "start", "committed"},
-		[]string{"damage", "damage", "echo", "flap"}},
-	{"losses", focusBeyond, 10, draw.roughLosses,
-		[]string{"start", "leader"},
-		[]string{"burst", "request", "snapshot"}},
-	{"reads", focusTraffic, 25, draw.roughReads,
-		[]string{"leader", "step-down", "start", "members", "timeout-now"},
-		[]string{"burst", "burst", "echo", "flap", "filter", "stall-apply"}},
-	{"duplicates", focusReorder, 30, func(draw, *Scenario) {},
-		[]string{"publish", "restore", "truncate", "start", "leader", "candidate", "committed", "entries"},
-		[]string{"echo"}},
-}
-
-// An aim is a theme that needs a run almost to itself, because the faults of other themes would end what it builds up.
-// Its percent is the share of the rough scenarios that have it, and no scenario has two.
-var aims = [...]theme{
-	{"streams", 0, 26, draw.roughStreams,
-		[]string{"stream", "stream", "stream", "chunk", "chunk", "chunk", "install", "install", "restore"},
-		[]string{"snapshot", "snapshot-all", "reboot", "reboot", "crash", "tear", "hand-back", "churn", "flap", "strand",
-			"cut-off", "outrun", "request", "filter", "filter", "echo", "pause", "pause", "hold-sync", "lag", "stall-apply",
-			"fill", "damage", "time-out", "end"}},
-	{"lag", 0, 10, draw.roughLag,
-		[]string{"ahead", "ahead", "entries", "truncate", "vote", "install", "restore", "publish", "members", "leader", "start"},
-		[]string{"lag", "lag", "lag", "reboot", "tear", "strand", "outrun"}},
-	{"churn", 0, 8, draw.roughChurn,
-		[]string{"pending", "pending", "proposal", "members", "joint", "transfer", "timeout-now", "step-down"},
-		[]string{"churn", "churn", "churn", "hand-back", "flap", "echo"}},
-	{"repairs", 0, 8, draw.roughRepairs,
-		[]string{"found", "start", "start", "chunk", "install", "entries"},
-		[]string{"relapse", "relapse", "stray", "echo", "filter", "hold-sync", "snapshot-all", "hand-back"}},
+// tightenings make the moments of one subject frequent. A rough scenario has a random subset of them.
+var tightenings = [...]struct {
+	name    string
+	focus   Focus  // the features that call for it
+	percent uint32 // of the rough scenarios that have it
+	apply   func(draw, *Scenario)
+}{
+	{"elections", focusPartition | focusOneWay, 25, draw.roughElections},
+	{"divergence", focusDevices, 35, draw.roughDisks},
+	{"snapshots", focusSnapshot, 40, draw.roughSnapshots},
+	{"streams", 0, 30, draw.roughStreams},
+	{"members", focusMembers, 45, draw.roughMembers},
+	{"transfers", focusTransfer, 25, draw.roughTransfers},
+	{"power", focusPower | focusCrash, 30, draw.roughPower},
+	{"damage", focusDamage | focusBeyond, 20, draw.roughDamage},
+	{"repairs", 0, 25, draw.roughRepairs},
+	{"losses", focusBeyond, 10, draw.roughLosses},
+	{"reads", focusTraffic, 20, draw.roughReads},
 }
 
 // reactionFaults lists the faults that each reaction needs.
@@ -88,13 +42,13 @@ var reactionFaults = [plan.ReactionCount][]FaultKind{
 	plan.ReactStallApply: {FaultApplyStall}, plan.ReactCrash: {FaultCrash}, plan.ReactPowerLoss: {FaultPowerOne},
 	plan.ReactTear: {FaultPowerOne}, plan.ReactTimeOut: {FaultClockJump},
 	plan.ReactOutrun: {FaultIsolate}, plan.ReactReboot: {FaultPowerOne}, plan.ReactFill: {FaultDiskFull},
-	plan.ReactLag: {FaultDiskStall, FaultPowerOne}, plan.ReactChurn: {FaultIsolate},
+	plan.ReactLag:   {FaultDiskStall, FaultPowerOne},
 	plan.ReactStray: {FaultStraggle}, plan.ReactPause: {FaultPause},
 	plan.ReactRelapse: {FaultDiskSectors, FaultDiskTail}, plan.ReactWithhold: {FaultStraggle, FaultPowerOne},
 }
 
 // frequentMoments occur many times in each election timeout.
-var frequentMoments = []string{"proposal", "entries", "unsynced", "chunk", "publish", "stream", "ahead"}
+var frequentMoments = []string{"proposal", "entries", "unsynced", "chunk", "publish", "stream", "ahead", "phase"}
 
 var roughSizeWeights = choice.NewWeights(54, 20, 16, 6, 1, 2, 1)
 
@@ -164,74 +118,31 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 		}
 	}
 
-	aim, outOf := d.aim(), uint32(100)
-	if aim != nil {
-		outOf = 300
-	}
-	for i := range themes {
-		if th := &themes[i]; d.Chance("rough/"+th.name, th.percent, outOf) || focus.has(th.focus) {
-			d.theme(s, th, 1, 3)
+	for _, x := range tightenings {
+		if d.Chance("rough/"+x.name, x.percent, 100) || focus.has(x.focus) {
+			x.apply(d, s)
 		}
 	}
-	if aim != nil {
-		d.theme(s, aim, 2, 5)
+	for range d.Between("rough/reflexes", 3, 8) {
+		d.reflex(s, plan.MomentNames[1:], plan.ReactionNames[:])
 	}
-	// Any reaction may follow any moment, because the themes know only the windows that someone has thought of.
-	for range d.Between("rough/any/reflexes", 1, 2) {
-		d.reflex(s, "any", plan.MomentNames[1:plan.MomentPhase], plan.ReactionNames[:plan.ReactCall])
+	if d.Chance("rough/calls", 1, 4) {
+		s.addReflex("phase", "call", 100)
 	}
-	d.roughPhases(s)
-	if d.Chance("rough/withhold", 1, 16) {
-		d.reflex(s, "withhold", plan.MomentNames[1:plan.MomentPhase], []string{"withhold"})
-	}
+	s.Faults |= focus.faults() // a tightening may have removed some
 	if t.LeaseReads != 0 {
 		s.Faults &^= ClockFaults
 	}
 }
 
-// roughPhases meets the rare phases of replicas with any call, with the fault that they are recovering from, or with any
-// other reaction.
-func (d draw) roughPhases(s *Scenario) {
-	if d.Chance("rough/phases/call", 1, 4) {
-		s.addReflex("phase", "call", 100)
+// reflex adds a reflex with one of the moments and one of the reactions.
+func (d draw) reflex(s *Scenario, moments, reactions []string) {
+	on := oneOf(d, "rough/reflex/on", moments...)
+	percent := oneOf(d, "rough/reflex/percent", 20, 40, 70)
+	if slices.Contains(frequentMoments, on) {
+		percent /= 5
 	}
-	if d.Chance("rough/phases/again", 1, 8) {
-		s.addReflex("phase", "again", oneOf(d, "rough/phases/again/percent", 10, 20, 40))
-	}
-	if d.Chance("rough/phases/any", 1, 8) {
-		s.addReflex("phase", oneOf(d, "rough/phases/do", plan.ReactionNames[:plan.ReactWithhold]...), 20)
-	}
-}
-
-// aim draws one of the aims, or nil.
-func (d draw) aim() *theme {
-	n := uint32(d.Between("rough/aim", 0, 99))
-	for i := range aims {
-		n += aims[i].percent
-		if n >= 100 {
-			return &aims[i]
-		}
-	}
-	return nil
-}
-
-// theme adds a theme, with a number of reflexes between least and most.
-func (d draw) theme(s *Scenario, th *theme, least, most uint64) {
-	th.tighten(d, s)
-	for range d.Between("rough/"+th.name+"/reflexes", least, most) {
-		d.reflex(s, th.name, th.moments, th.reactions)
-	}
-}
-
-// reflex draws a reflex.
-func (d draw) reflex(s *Scenario, theme string, moments, reactions []string) {
-	what := "rough/" + theme
-	r := Reflex{On: oneOf(d, what+"/on", moments...), Do: oneOf(d, what+"/do", reactions...)}
-	r.Percent = oneOf(d, what+"/percent", 20, 40, 70)
-	if slices.Contains(frequentMoments, r.On) {
-		r.Percent /= 5
-	}
-	s.addReflex(r.On, r.Do, r.Percent)
+	s.addReflex(on, oneOf(d, "rough/reflex/do", reactions...), percent)
 }
 
 // addReflex adds a reflex, and the faults that it needs.
@@ -284,6 +195,9 @@ func (d draw) roughStreams(s *Scenario) {
 		s.HugeBytes, s.SnapshotBytes = d.Between("rough/streams/huge", 256<<10, 320<<10), 8*s.SnapshotBytes
 		s.Limits.ChunkBytes = uint32(d.Magnitude("rough/streams/huge/chunk", 16<<10, 128<<10))
 	}
+	if d.Chance("rough/streams/window", 1, 3) {
+		s.Limits.SnapshotWindowBytes = uint64(s.Limits.ChunkBytes) * d.Between("rough/streams/window/chunks", 1, 4)
+	}
 	l.BaseNanosMin = max(l.BaseNanosMin, d.Magnitude("rough/streams/link", timeout/64, timeout/12))
 	l.BaseNanosMax, l.BytesPerSecond, l.QueueBytes = max(l.BaseNanosMax, l.BaseNanosMin), 0, 0
 	s.SlowDisk, s.SaveNanos = SlowDiskScenario{}, min(s.SaveNanos, timeout)
@@ -293,78 +207,12 @@ func (d draw) roughStreams(s *Scenario) {
 		FaultSaveFail, FaultDiskSectors))
 	s.addReflex("leader", "outrun", 50)
 	s.addReflex("proposal", "outrun", int(d.Between("rough/streams/outrun", 2, 6)))
-	if d.Chance("rough/streams/stray", 1, 2) {
-		s.addReflex("chunk", "stray", 10)
-	}
 	if d.Chance("rough/streams/few", 1, 3) {
 		s.SnapshotBytes *= 16 // a transfer that was interrupted then finds the same snapshot again
-	}
-	if d.Chance("rough/streams/members", 1, 3) {
-		d.roughMembers(s)
-	} else if d.Chance("rough/streams/transfers", 1, 2) {
-		d.roughTransfers(s)
 	}
 	if d.Chance("rough/streams/drill", 1, 3) {
 		s.Drill, s.LeaveDown, s.LeaveCut = plan.DrillNames[plan.DrillStream], 0, ""
 	}
-}
-
-// roughLag makes disks slower than messages, and state machines that survive a restart, so that memory is often ahead
-// of the log when the power fails.
-func (d draw) roughLag(s *Scenario) {
-	d.roughDisks(s)
-	d.roughPower(s)
-	if d.Chance("rough/lag/snapshots", 3, 4) {
-		d.roughSnapshots(s)
-	}
-	s.KeepsState, s.PersistentState = true, d.Chance("rough/lag/persistent", 1, 2)
-	s.Faults = s.Faults.With(FaultPowerAll)
-	s.addReflex(oneOf(d, "rough/lag/always", "proposal", "entries"), "lag", 10)
-	if d.Chance("rough/lag/conflicts", 1, 2) { // the disk then has other entries than memory, not only fewer
-		s.addReflex("proposal", "strand", 5)
-		s.addReflex("truncate", "lag", 70)
-	}
-}
-
-// roughRepairs corrupts the same disks again and again: during a repair, just after it, and during a snapshot
-// transfer. The leader stays, and messages from before each loss arrive after it.
-func (d draw) roughRepairs(s *Scenario) {
-	if d.Chance("rough/repairs/streams", 1, 2) {
-		d.roughStreams(s)
-		s.addReflex("chunk", "relapse", 10)
-	}
-	s.Nemesis.EveryNanos *= 4
-	s.addReflex("entries", "relapse", 3)
-	s.addReflex("found", "relapse", 50)
-	s.addReflex("start", "stray", 70)
-	s.addReflex("entries", "stray", 20)
-	if d.Chance("rough/repairs/withhold", 1, 2) {
-		// A forwarded read can tell the leader of a restart before any response does.
-		s.Traffic.FollowerReads = max(s.Traffic.FollowerReads, 50)
-		s.addReflex("start", "withhold", 50)
-		s.addReflex("start", "burst", 100)
-	}
-	if d.Chance("rough/repairs/end", 1, 3) {
-		// The faults end in the middle of a repair, and what remains of the cluster may need that replica.
-		s.addReflex("start", "end", 20)
-		s.Drill, s.LeaveDown, s.LeaveCut = "", (s.Replicas-1)/2, ""
-		if d.Chance("rough/repairs/cut", 1, 2) {
-			s.LeaveDown, s.LeaveCut = 0, netsim.ShapeAny.String()
-		}
-	}
-}
-
-// roughChurn makes clients wait long enough for their requests to see several leaders.
-func (d draw) roughChurn(s *Scenario) {
-	d.roughTransfers(s)
-	if d.Chance("rough/churn/members", 1, 2) {
-		d.roughMembers(s)
-	}
-	if d.Chance("rough/churn/reads", 1, 2) {
-		d.roughReads(s)
-	}
-	s.Traffic.TimeoutNanos = 4 * s.electionNanos()
-	s.Faults = s.Faults.With(FaultDiskStall, FaultApplyStall)
 }
 
 // roughMembers has the operator change the membership all the time, often through joint configurations.
@@ -391,11 +239,13 @@ func (d draw) roughOperator(s *Scenario, requests ...plan.Request) {
 	o.EveryNanos = d.Magnitude("rough/operator/every", s.electionNanos()/2, 4*s.electionNanos()-1)
 }
 
-// roughPower makes the log move to another file every few writes.
+// roughPower makes the log move to another file every few writes, and lets the power fail between two file operations.
 func (d draw) roughPower(s *Scenario) {
 	s.SegmentBytes = d.Magnitude("rough/power/segment", 4<<10, 8<<10)
 	s.Disk.BaseNanos = max(s.Disk.BaseNanos, s.electionNanos()/64)
 	s.KeepsState = d.Chance("rough/keeps-state", 1, 2)
+	s.PersistentState = s.PersistentState || d.Chance("rough/persistent", 1, 4)
+	d.reflex(s, []string{"entries", "truncate", "vote", "install", "publish", "unsynced", "start"}, []string{"tear"})
 }
 
 // roughDamage lets disks lose entries.
@@ -404,6 +254,29 @@ func (d draw) roughDamage(s *Scenario) {
 	if d.Chance("rough/damage/drill", 1, 2) {
 		s.Drill = plan.DrillNames[plan.DrillFound]
 	}
+}
+
+// roughRepairs corrupts the same disks again and again, during a repair and just after it. The leader stays, and messages
+// from before each loss arrive after it. Random reflexes hardly ever combine in this way.
+func (d draw) roughRepairs(s *Scenario) {
+	s.Nemesis.EveryNanos *= 4
+	s.addReflex("entries", "relapse", oneOf(d, "rough/repairs/percent", 3, 10))
+	s.addReflex("found", "relapse", 50)
+	s.addReflex("start", "burst", 100)
+	s.addReflex("start", "stray", 70)
+	s.addReflex("entries", "stray", 20)
+	if d.Chance("rough/repairs/withhold", 1, 2) {
+		// A forwarded read can tell the leader of a restart before any response does.
+		s.Traffic.FollowerReads = max(s.Traffic.FollowerReads, 50)
+		s.Traffic.Operations[plan.KVGet], s.Traffic.ReadsInLog = uint32(sum(s.Traffic.Operations)), 0
+		s.addReflex("start", "withhold", 70)
+		return
+	}
+
+	// The faults end in the middle of a repair, and what remains of the cluster may need that replica.
+	s.addReflex("start", "end", 70)
+	s.Faults &^= FaultSet(0).With(FaultDiskSector, FaultDiskSectors) // only a lost tail always needs the leader's help
+	s.Drill, s.LeaveDown, s.LeaveCut = "", (s.Replicas-1)/2, ""
 }
 
 // roughLosses lets a replica lose its whole disk. The nemesis holds back, so that the same leader meets it again.

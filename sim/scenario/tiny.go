@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 )
 
 // TinyMachinesMax bounds the replicas and spares of a tiny run.
@@ -24,7 +26,7 @@ func (d draw) tiny() Scenario {
 	s := Plain()
 	s.Tiny = true
 	s.Replicas = oneOf(d, "tiny/replicas", 3, 3, 3, 3, 3, 2, 2, 4, 5, 1)
-	s.Spares = min(oneOf(d, "tiny/spares", 0, 2, 3), TinyMachinesMax-s.Replicas)
+	s.Spares = min(oneOf(d, "tiny/spares", 0, 2, 4, 4), TinyMachinesMax-s.Replicas)
 	if d.Chance("tiny/priorities", 1, 8) {
 		for range s.Replicas {
 			s.Priorities = append(s.Priorities, oneOf[uint8](d, "tiny/priority", 0, 1, 2))
@@ -32,11 +34,12 @@ func (d draw) tiny() Scenario {
 	}
 
 	s.ElectionTicks = oneOf[uint32](d, "tiny/election", 4, 6, 9)
-	s.HeartbeatTicks = 1
+	s.HeartbeatTicks = oneOf(d, "tiny/heartbeat", 1, s.ElectionTicks/3)
+	s.Sleepy = d.Chance("tiny/sleepy", 1, 3)
 	if d.Chance("tiny/settings", 1, 4) {
 		s.Settings = SettingsScenario{ElectionTicks: 3, HeartbeatTicks: 1}
 	}
-	s.FaultNanos = s.electionNanos() * oneOf[uint64](d, "tiny/length", 20, 40, 80)
+	s.FaultNanos = s.electionNanos() * oneOf[uint64](d, "tiny/length", 12, 24, 48)
 
 	entries := func(what string, counts ...uint64) uint64 { return tinyEntryBytes * oneOf(d, what, counts...) }
 	s.Limits = LimitScenario{
@@ -46,12 +49,12 @@ func (d draw) tiny() Scenario {
 		InflightBytes:       64 * tinyEntryBytes,
 		UnappliedBytes:      entries("tiny/unapplied", 64, 16, 4, 2),
 		ApplyBytes:          entries("tiny/apply", 64, 2, 1),
-		TrailingBytes:       entries("tiny/trailing", 0, 0, 2),
+		TrailingBytes:       entries("tiny/trailing", 0, 0, 0, 2),
 		ChunkBytes:          oneOf[uint32](d, "tiny/chunk", 8, 8, 4, 3), // a snapshot has eight bytes
 		Reads:               oneOf[uint32](d, "tiny/reads", 16, 16, 2),
 		SnapshotWindowBytes: oneOf[uint64](d, "tiny/window", 0, 64),
 	}
-	s.SnapshotBytes = entries("tiny/snapshot", 0, 16, 4, 1)
+	s.SnapshotBytes = entries("tiny/snapshot", 0, 8, 2, 1, 1)
 	if d.Chance("tiny/retention", 1, 4) {
 		s.Retention = RetentionScenario{MemoryBytes: 2 * tinyEntryBytes, BacklogBytes: entries("tiny/backlog", 1<<14, 1<<14, 8)}
 	}
@@ -62,6 +65,7 @@ func (d draw) tiny() Scenario {
 		s.Host = HostScenario{
 			SnapshotData:    d.Chance("tiny/host/snapshot-data", 1, 2),
 			CheckpointTicks: oneOf[uint64](d, "tiny/host/checkpoint", 0, 2),
+			ThresholdShift:  oneOf[uint64](d, "tiny/host/thresholds", 0, threshold.ShiftMax),
 			AnyOrder:        d.Chance("tiny/host/any-order", 1, 2),
 		}
 	}
@@ -72,6 +76,12 @@ func (d draw) tiny() Scenario {
 		if d.Chance("tiny/fault/"+FaultNames[kind], 3, 5) {
 			s.Faults = s.Faults.With(kind)
 		}
+	}
+	if d.Chance("tiny/divergence", 3, 4) { // most violations of safety need logs that differ
+		s.Faults = s.Faults.With(FaultIsolate)
+	}
+	if d.Chance("tiny/fault/clock-stop", 1, 3) { // it accompanies partitions, and rules out leases
+		s.Faults = s.Faults.With(FaultClockStop)
 	}
 	return s
 }

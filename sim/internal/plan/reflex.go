@@ -7,9 +7,6 @@ var MomentNames = [...]string{
 	"stream", "ahead", "pending", "found", "phase",
 }
 
-// MomentPhase is the position of "phase" in MomentNames.
-const MomentPhase = 24
-
 // A Reaction is what a scenario.Reflex does.
 type Reaction uint8
 
@@ -40,7 +37,6 @@ const (
 	ReactReboot
 	ReactLag
 	ReactFill
-	ReactChurn
 	ReactStray
 	ReactPause
 	ReactRelapse
@@ -54,5 +50,5 @@ const (
 var ReactionNames = [ReactionCount]string{
 	"fault", "cut-off", "cut-half", "rival", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync",
 	"stall-apply", "crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
-	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause", "relapse", "call", "again", "withhold",
+	"snapshot-all", "outrun", "reboot", "lag", "fill", "stray", "pause", "relapse", "call", "again", "withhold",
 }

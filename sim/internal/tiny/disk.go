@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
@@ -45,6 +46,11 @@ func (h *host) append(w *replica.Write) {
 type storage struct {
 	*replica.Memory
 	h *host
+}
+
+// ThresholdShift implements threshold.Source.
+func (s storage) ThresholdShift() threshold.Shift {
+	return threshold.Shift(s.h.c.scenario.Host.ThresholdShift)
 }
 
 // Open may leave the committed entries unloaded, except for the last, as a log on disk does.

@@ -1,16 +1,17 @@
-// Package tiny makes tiny runs: short simulations that search for violations of safety alone, and are about ten times as
-// cheap as the other runs of package sim.
+// Package tiny makes tiny runs: short simulations that search for violations of safety alone, and cost less than a tenth as
+// much as the other runs of package sim.
 //
 // A tiny run drives real replicas on replica.Memory, and package check judges each of their steps. It has no codec, files,
-// store, clients, latencies, healing or drills. Its time is a count of ticks, the same on every clock. Within a tick,
-// messages, writes and tasks complete in a random order.
+// store, clients, latencies, healing or drills. Its time is a count of ticks. Within a tick, messages,
+// writes and tasks complete in a random order.
 //
-// No fault knows what it aims at. Three general rules lead a run into rare states:
+// No fault knows what it aims at. Four general rules lead a run into rare states:
 //
 //   - Each run has its own subset of the faults and of the requests, and favors some of those (swarm testing).
 //   - Any fault may follow any event. Its chance falls with how often the run has been in the same situation, so a
 //     replica's first truncation is struck as often as its first heartbeat.
 //   - An old message may arrive again at any time. Each shape of message has the same chance, however rare it is.
+//   - The faults end when the cluster has had no leader for a while, because little can go wrong without one.
 //
 // Package sim calls [Run] for a scenario that has Tiny set, and turns what its [Observer] is told into the usual trace.
 //

@@ -83,6 +83,9 @@ type faults struct {
 	// occurrences counts the situations by their hash, up to 255. Those that collide share a count.
 	occurrences [1 << 12]uint8
 	weights     *choice.Weights // of the strikes
+	// patience is the number of ticks without a leader after which all faults end. After twice as many, no new ones strike.
+	// Without that, most runs would hardly commit anything.
+	patience uint64
 }
 
 // A strike is one of scenario.TinyFaults, by its position there, or else one of these.
@@ -97,8 +100,11 @@ func newFaults(s *scenario.Scenario, swarm dice) faults {
 	weights := make([]uint32, strikes)
 	for i, kind := range scenario.TinyFaults {
 		weight := oneOf[uint32](swarm, 1, 1, 4)
-		if kind == scenario.FaultStraggle {
+		switch kind {
+		case scenario.FaultStraggle:
 			weight *= 2 // it has many shapes to choose from
+		case scenario.FaultIsolate:
+			weight *= 3 // it is the surest way to logs that differ
 		}
 		if s.Faults.Has(kind) {
 			weights[i] = weight
@@ -107,11 +113,32 @@ func newFaults(s *scenario.Scenario, swarm dice) faults {
 	weights[strikeHeal] = drawWeight(swarm)
 	weights[strikeRequest] = 1 + drawWeight(swarm)
 	weights[strikeAnyRequest] = drawWeight(swarm)
-	return faults{rarity: oneOf[uint32](swarm, 20, 8, 3), weights: choice.NewWeights(weights...)}
+	return faults{
+		rarity:   oneOf[uint32](swarm, 10, 4, 2),
+		weights:  choice.NewWeights(weights...),
+		patience: uint64(s.ElectionTicks) * oneOf[uint64](swarm, 8, 2, 1, 1, 1),
+	}
 }
 
 // drawWeight returns how much a run favors one thing over its like. Two runs in five do without it.
 func drawWeight(swarm dice) uint32 { return oneOf[uint32](swarm, 0, 0, 1, 1, 4) }
+
+// ageTimeouts is the number of election timeouts after which the situations of a run count less. Otherwise its later
+// part, in which the replicas have the richest history, would have hardly any faults.
+const ageTimeouts = 10
+
+// paceFaults is called at each tick. It keeps the faults from dying down, and from leaving the cluster without a leader.
+func (c *cluster) paceFaults() {
+	f := &c.faults
+	if c.now%(ageTimeouts*uint64(c.scenario.ElectionTicks)) == 0 {
+		for i := range f.occurrences {
+			f.occurrences[i] /= 4
+		}
+	}
+	if leaderless := c.now - c.ledAt; leaderless%f.patience == 0 {
+		c.heal()
+	}
+}
 
 // maybeStrike follows each event at h. Most strikes hit h, and some come in bursts.
 func (c *cluster) maybeStrike(h *host, s situation) {
@@ -120,7 +147,7 @@ func (c *cluster) maybeStrike(h *host, s situation) {
 	if *n < 255 {
 		*n++
 	}
-	if !h.dice.chance(1, f.rarity*uint32(*n)) {
+	if c.now-c.ledAt >= 2*f.patience || !h.dice.chance(1, f.rarity*uint32(*n)) {
 		return
 	}
 
@@ -140,6 +167,10 @@ func (c *cluster) maybeStrike(h *host, s situation) {
 			oneOf(d, requestKinds[:]...)(victim, d)
 		default:
 			c.inject(scenario.TinyFaults[strike], victim, d)
+			// What a replica does during its fault is what the others lack afterwards.
+			for d.chance(1, 2) {
+				c.request(victim, d)
+			}
 		}
 	}
 }
@@ -177,6 +208,11 @@ func (c *cluster) partition(kind scenario.FaultKind, h *host, d dice) {
 	bothWays := true
 
 	switch kind {
+	case scenario.FaultIsolate:
+		// It may still reach those that cannot help it to a quorum. They then hear from both sides.
+		if h.replica != nil && d.chance(3, 4) {
+			to &^= h.nonVoters()
+		}
 	case scenario.FaultSplit:
 		from |= d.between(0, all)
 		to = all &^ from
@@ -212,6 +248,22 @@ func (c *cluster) partition(kind scenario.FaultKind, h *host, d dice) {
 	if bothWays {
 		c.cutLinks(to, from, with)
 	}
+
+	// A leader whose clock has stopped does not step down, and so leads beside its successor.
+	if !c.clocksAgree() && d.chance(1, 2) {
+		c.stall(scenario.FaultClockStop, h, &h.clockStoppedUntil, d)
+	}
+}
+
+// nonVoters returns the machines that have no vote in the configuration of a running replica, as a bit set.
+func (h *host) nonVoters() (set uint64) {
+	members := h.replica.Core().Configuration()
+	for i := range h.c.hosts {
+		if !members.Votes(h.c.hosts[i].id) {
+			set |= 1 << i
+		}
+	}
+	return set
 }
 
 // delaySent delays the messages from h that are in flight. Its later ones overtake them, even those of its next process.
@@ -261,6 +313,7 @@ func (c *cluster) heal() {
 		h.diskStalledUntil = 0
 		h.machineStalledUntil = 0
 		h.pausedUntil = 0
+		h.clockStoppedUntil = 0
 	}
 }
 

@@ -13,10 +13,11 @@ type host struct {
 	index int
 	id    core.ReplicaID
 
-	ticks    uint64 // the tick up to which its replica has been given ticks
-	jitter   dice
-	timeouts uint64 // counts the random election timeouts drawn so far
-	dice     dice   // decide whether a fault strikes, and what the host does by itself
+	// clock counts the ticks of its clock, and ticks those up to which its replica has been given them.
+	clock, ticks uint64
+	jitter       dice
+	timeouts     uint64 // counts the random election timeouts drawn so far
+	dice         dice   // decide whether a fault strikes, and what the host does by itself
 
 	disk *replica.Memory
 	// beforeTruncation is the disk before its latest truncation, whose entries corruption may bring back. It may be nil.
@@ -44,10 +45,16 @@ type process struct {
 	save, running     *replica.Task
 
 	// These are the ticks at which its faults end.
-	diskStalledUntil, machineStalledUntil, pausedUntil uint64
+	diskStalledUntil, machineStalledUntil, pausedUntil, clockStoppedUntil uint64
 }
 
-func (h *host) awake() bool { return h.replica != nil && h.pausedUntil <= h.c.now }
+// runs reports whether the process is neither down nor paused.
+func (h *host) runs() bool { return h.replica != nil && h.pausedUntil <= h.c.now }
+
+// wakes reports whether the replica is due its ticks. A sleepy host waits for the replica's deadline, as a server does.
+func (h *host) wakes() bool {
+	return h.runs() && (!h.c.scenario.Sleepy || h.clock-h.ticks >= uint64(h.replica.NextDeadline()))
+}
 
 // start starts a process from the contents of the disk.
 func (h *host) start() {
@@ -57,7 +64,7 @@ func (h *host) start() {
 	}
 
 	timeouts := &c.requests.timeouts
-	h.ticks = c.now
+	h.ticks = h.clock
 	h.process = process{electionTicks: timeouts.atStart, agreedTicks: timeouts.atStart}
 	config := core.Config{ID: h.id, Cluster: plan.ClusterID, ElectionTicks: h.electionTicks, HeartbeatTicks: timeouts.heartbeat,
 		Jitter: h.drawJitter(), Limits: core.Limits(s.Limits)}
@@ -131,13 +138,14 @@ func (h *host) stop(power, corrupt bool, d dice) {
 // process is down or paused.
 func (h *host) event(in input, give func()) {
 	c := h.c
-	if !h.awake() || !c.observer.Step() {
+	if !h.runs() || !c.observer.Step() {
 		return
 	}
 
 	h.outputs = 0
-	if missed := c.now - h.ticks; missed > 0 {
-		h.ticks = c.now
+	if missed := h.clock - h.ticks; missed > 0 {
+		c.checker.OnWake(h.index, h.replica, missed)
+		h.ticks = h.clock
 		jitter, wanted := uint32(0), h.replica.WantJitter()
 		if wanted {
 			jitter = h.drawJitter()
@@ -170,12 +178,16 @@ func (h *host) endEvent(in input) {
 		c.observer.ChangedRole(h.index, s)
 	}
 
+	if s.Role == core.RoleLeader {
+		c.leadingTerm = max(c.leadingTerm, s.Term)
+		c.ledAt = c.now
+	}
 	c.maybeStrike(h, situation{
 		input:   in,
 		outputs: h.outputs,
 		role:    s.Role,
 		conditions: bitsOf(s.Role != role, s.Term != term, s.Configuration != configuration, s.Commit < s.Configuration.Index,
-			s.Missing != core.EntryID{}, s.Successor != 0, s.Applied > s.Persisted),
+			s.Missing != core.EntryID{}, s.Successor != 0, s.Applied > s.Persisted, s.Role == core.RoleLeader && s.Term < c.leadingTerm),
 	})
 }
 

@@ -72,7 +72,7 @@ func (c *cluster) deliverOne() bool {
 	for k := range n.packets {
 		i := (first + k) % len(n.packets)
 		p := n.packets[i]
-		if h := &c.hosts[p.message.To-1]; p.due <= c.now && (h.replica == nil || h.awake()) {
+		if h := &c.hosts[p.message.To-1]; p.due <= c.now && (h.replica == nil || h.runs()) {
 			n.packets = slices.Delete(n.packets, i, i+1)
 			h.receive(p.message)
 			return true

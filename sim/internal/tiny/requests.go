@@ -29,22 +29,26 @@ type Request struct {
 // requests decides which requests a run makes, and remembers them.
 type requests struct {
 	dice     dice
-	load     uint32          // the mean number of requests in loadTicks ticks
+	load     uint32          // the chance of each possible request, out of 32
 	weights  *choice.Weights // of requestKinds
 	made     []*Request      // by tag
 	timeouts timeouts
-}
 
-const loadTicks = 16
+	latestChange core.Change
+}
 
 // requestKinds holds the functions that each make one kind of request at a host. It is filled in by init, because each
 // of them may lead to a strike, which may be another request.
 var requestKinds [10]func(*host, dice)
 
+const requestCommand, requestChange = 0, 1
+
 func init() {
 	requestKinds = [...]func(*host, dice){
-		(*host).propose, (*host).read, (*host).readElsewhere, (*host).readByLease, (*host).change, (*host).transfer,
-		(*host).campaign, (*host).takeSnapshot, (*host).configure, (*host).call,
+		requestCommand: (*host).propose,
+		requestChange:  (*host).change,
+		(*host).read, (*host).readElsewhere, (*host).readByLease,
+		(*host).transfer, (*host).campaign, (*host).takeSnapshot, (*host).configure, (*host).call,
 	}
 }
 
@@ -53,10 +57,13 @@ func newRequests(s *scenario.Scenario, swarm dice) requests {
 	for i := range weights {
 		weights[i] = drawWeight(swarm)
 	}
-	weights[0] += 1 + drawWeight(swarm) // every run has commands
+	weights[requestCommand] += 1 + drawWeight(swarm) // every run has commands
+	if s.Spares > 0 {
+		weights[requestChange] += 3
+	}
 
 	return requests{
-		load:    oneOf[uint32](swarm, 2, 8, 24),
+		load:    oneOf[uint32](swarm, 4, 12, 30),
 		weights: choice.NewWeights(weights...),
 		timeouts: timeouts{
 			short:     cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks),
@@ -68,10 +75,14 @@ func newRequests(s *scenario.Scenario, swarm dice) requests {
 	}
 }
 
-// arrivals draws the number of requests in a tick, which is at most two.
-func (r *requests) arrivals(d dice) (n int) {
-	for range 2 {
-		if d.chance(r.load, 2*loadTicks) {
+// arrivals draws the number of requests in a tick. A cluster without a leader gets fewer, because it refuses nearly all.
+func (r *requests) arrivals(led bool) (n int) {
+	tries := 1
+	if led {
+		tries = 4
+	}
+	for range tries {
+		if r.dice.chance(r.load, 32) {
 			n++
 		}
 	}
@@ -140,6 +151,10 @@ func (h *host) read(d dice) {
 func (h *host) readElsewhere(d dice) { h.c.anyHost(d).read(d) }
 
 func (h *host) readByLease(d dice) {
+	if !h.c.clocksAgree() {
+		h.read(d)
+		return
+	}
 	h.event(input{kind: inputRead}, func() {
 		q := &Request{Read: "ReadLease", asked: h.c.checker.OnRead(h.index, true)}
 		h.replica.ReadLease(h.tag(q), nil, 0)
@@ -179,20 +194,27 @@ func (h *host) administer(q *Request) {
 	})
 }
 
-// change asks for a membership change that concerns about a third of the machines, as h sees them.
+// change asks for a membership change that concerns about a third of the machines, as h sees them. Sometimes it
+// repeats the latest change instead, as an operator does who has had no answer.
 func (h *host) change(d dice) {
-	if !h.awake() {
+	if !h.runs() {
 		return
 	}
 
 	c, members := h.c, h.replica.Core().Configuration()
+	if latest := c.requests.latestChange; len(latest.Operations) > 0 && d.chance(1, 4) {
+		h.administer(&Request{Operator: plan.OpShuffle, Change: latest})
+		return
+	}
+
 	change := core.Change{AnyOrder: c.scenario.Host.AnyOrder}
+	next := members.HighestID() + 1 // a higher ID would make the spares before it useless
 	for i := range c.hosts {
+		op := core.Operation{ID: c.hosts[i].id}
 		if !d.chance(1, 3) {
 			continue
 		}
 
-		op := core.Operation{ID: c.hosts[i].id}
 		switch {
 		case members.Votes(op.ID):
 			// A cluster that has shrunk to a single voter has little left to go wrong.
@@ -202,16 +224,26 @@ func (h *host) change(d dice) {
 			op.Kind = oneOf(d, confchange.Demote, confchange.Demote, confchange.Demote, confchange.Remove)
 		case members.Has(op.ID):
 			op.Kind = confchange.Promote
-		case op.ID > members.HighestID() || change.AnyOrder:
+		case op.ID == next || change.AnyOrder:
 			op.Kind = oneOf(d, confchange.AddVoter, confchange.AddVoter, confchange.AddLearner)
-			c.installed = max(c.installed, i+1)
+			next = max(next, op.ID+1)
+			c.install(i)
 		default:
 			continue
 		}
 		change.Operations = append(change.Operations, op)
 	}
 	if len(change.Operations) > 0 {
+		c.requests.latestChange = change
 		h.administer(&Request{Operator: plan.OpShuffle, Change: change})
+	}
+}
+
+// install starts the spares up to that position, unless they have been started before.
+func (c *cluster) install(position int) {
+	for c.installed <= position {
+		c.installed++
+		c.hosts[c.installed-1].start()
 	}
 }
 

@@ -65,6 +65,10 @@ type cluster struct {
 	hosts     []host
 	installed int // hosts[:installed] are founders, or were named in a request to add them
 
+	// leadingTerm is the highest term that has had a leader, and ledAt the latest tick in which any replica led.
+	leadingTerm core.Term
+	ledAt       uint64
+
 	network  network
 	faults   faults
 	requests requests
@@ -119,17 +123,22 @@ func (c *cluster) tick() {
 	if c.now%periodTicks == 0 {
 		c.beginPeriod()
 	}
+	c.paceFaults()
+
 	for i := range c.hosts[:c.installed] {
 		h := &c.hosts[i]
+		if h.clockStoppedUntil <= c.now {
+			h.clock++
+		}
 		if h.replica == nil && h.downUntil <= c.now {
 			h.start()
-		} else {
+		} else if h.wakes() {
 			h.event(input{kind: inputTick}, func() {})
 		}
 	}
 
 	d := c.requests.dice
-	waiting := c.requests.arrivals(d)
+	waiting := c.requests.arrivals(c.now-c.ledAt <= 1)
 	for range c.workMax {
 		busy := c.work()
 		if waiting > 0 && (!busy || c.shuffles(1, 8)) {
@@ -158,7 +167,7 @@ func (c *cluster) work() bool {
 	jobs := make([]job, 0, 3*scenario.TinyMachinesMax)
 	for i := range c.hosts[:c.installed] {
 		h := &c.hosts[i]
-		if !h.awake() {
+		if !h.runs() {
 			continue
 		}
 		if h.synced < h.submitted && h.diskStalledUntil <= c.now {
@@ -193,7 +202,7 @@ func (c *cluster) target(d dice) *host {
 		return &c.hosts[first]
 	}
 	for k := range c.installed {
-		if h := &c.hosts[(first+k)%c.installed]; h.awake() && h.status.Role == core.RoleLeader {
+		if h := &c.hosts[(first+k)%c.installed]; h.runs() && h.status.Role == core.RoleLeader {
 			return h
 		}
 	}
@@ -202,8 +211,11 @@ func (c *cluster) target(d dice) *host {
 
 // later returns a tick that is from one tick to eight election timeouts away.
 func (c *cluster) later(d dice) uint64 {
-	return c.now + d.between(1, uint64(c.scenario.ElectionTicks)<<d.below(4))
+	return c.now + d.between(1, uint64(c.scenario.ElectionTicks)*oneOf[uint64](d, 1, 4, 6, 8))
 }
+
+// clocksAgree reports whether leases are safe.
+func (c *cluster) clocksAgree() bool { return !c.scenario.Faults.Has(scenario.FaultClockStop) }
 
 // view shows the cluster to package check. The observer takes its verdicts.
 type view struct {
@@ -222,7 +234,7 @@ func (v view) LeaseTicks(i int) uint32 {
 func (v view) Founding() core.Configuration { return v.c.founding }
 func (v view) Size() int                    { return len(v.c.hosts) }
 func (v view) HeartbeatTicks() uint32       { return v.c.requests.timeouts.heartbeat }
-func (v view) LeaseDrift() (uint32, bool)   { return 0, true }
+func (v view) LeaseDrift() (uint32, bool)   { return 0, v.c.clocksAgree() }
 func (v view) Ticks(i int) uint64           { return v.c.hosts[i].ticks }
 func (v view) Core(i int) check.Core        { return v.c.hosts[i].replica.Core() }
 func (v view) Disk(i int) check.Disk        { return v.c.hosts[i].disk }
