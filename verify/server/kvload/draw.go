@@ -20,8 +20,8 @@ type mix struct {
 	values                  []func(*user) string
 	ops                     []kv.Op
 	redisReads, redisWrites []string
-	// One visit in crowdOdds brings a crowd, and one write in ttlOdds has a time to live.
-	crowdOdds, ttlOdds int
+	// One visit in crowdOdds brings a crowd, one write in ttlOdds has a time to live, and one script in costlyOdds is costly.
+	crowdOdds, ttlOdds, costlyOdds int
 	// ownsStore is set if the clients' keys are the only ones, so that a range may have no bounds.
 	ownsStore bool
 }
@@ -40,7 +40,8 @@ func (l *workload) drawMix(r *rand.Rand) mix {
 		ops:         append(subset(r, writeOps), kv.OpPut),
 		redisReads:  subset(r, redisReads),
 		redisWrites: subset(r, redisWrites),
-		crowdOdds:   pick(r, 2, 4, 12),
+		crowdOdds:   pick(r, 2, 2, 4, 12),
+		costlyOdds:  pick(r, 2, 3, 20),
 		ttlOdds:     pick(r, 2, 5, 50),
 		ownsStore:   !l.hasLocks() && !p.Has(plan.Corrupt) && p.QuotaBytes == 0,
 	}
@@ -112,7 +113,12 @@ func anyBytes(r *rand.Rand, longest int) string {
 }
 
 // key returns a shared key. The requests of one visit prefer the same one.
-func (u *user) key() string { return pick(u.Random, u.focus, pick(u.Random, u.mix.keys...)) }
+func (u *user) key() string {
+	if u.narrow {
+		return u.focus
+	}
+	return pick(u.Random, u.focus, pick(u.Random, u.mix.keys...))
+}
 
 // bounds returns a range of keys, which may be empty.
 func (u *user) bounds() (start, end []byte) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -160,7 +161,22 @@ func (e embedded) awaitCallbacks(calls []*commandCall, level server.Level, start
 
 func (u *user) embeddedRead() {
 	method := pick(u.Random, "Read", "Read", "SubmitRead", "ReadAsync", "Barrier", "Await")
-	u.atReplica(func(e embedded) { e.readWith(method, pick(u.Random, server.Linearizable, server.Lease, server.Stale)) })
+	level := pick(u.Random, server.Linearizable, server.Lease, server.Lease, server.Stale)
+	u.atReplica(func(e embedded) { e.readWith(method, level) })
+}
+
+// readEverywhere reads at all replicas at once, so that one which lags, or has missed its deposition, is always among them.
+func (u *user) readEverywhere() {
+	var done sync.WaitGroup
+	for slot := range u.serving {
+		if u.serving[slot].Load() != nil {
+			reader := u.newUser(u.history, u.goClients, "")
+			reader.slot = slot
+			reader.focus = u.focus
+			done.Go(reader.embeddedRead)
+		}
+	}
+	done.Wait()
 }
 
 func (e embedded) readWith(method string, level server.Level) *commandCall {

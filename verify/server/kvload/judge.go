@@ -133,7 +133,7 @@ func judge(h *history) (plan.Property, string) {
 
 // pinMarked narrows the stages of the Redis scripts, transactions and deletions. Their writes may cancel out or look alike, and
 // scripts share entries in any order, so a search for their entries would take too long. But the entry that holds one names
-// its mark, among its reads or its conditions.
+// its mark, among its reads, conditions or writes.
 func (s *search) pinMarked() {
 	entries := map[string]stage{}
 	for i, state := range slices.Backward(s.history.states) {
@@ -142,6 +142,9 @@ func (s *search) pinMarked() {
 		}
 		for _, key := range state.command.Reads {
 			entries[string(key)] = stageOf(i) - 1
+		}
+		for _, w := range state.command.Writes {
+			entries[string(w.Key)] = stageOf(i) - 1
 		}
 		for _, condition := range state.command.Conditions {
 			entries[string(condition.Key)] = stageOf(i) - 1
@@ -230,8 +233,8 @@ func (s *search) extend(t *trial, pending []*request) bool {
 	return found
 }
 
-// retire removes the acknowledged requests that get their answers on a trial without changing it. To take them at once
-// rules out no order. That is not so for the silent ones, which may have made a later change, so those remain.
+// retire removes the requests that must take effect, and get their answers on a trial without changing it. To take them at once
+// rules out no order. That is not so for the silent ones, whose answers would not show a later change, so those remain.
 func (s *search) retire(t *trial, pending []*request) (rest, silent []*request) {
 	for _, r := range pending {
 		// Only a request that shares an entry can see the state within it.
@@ -240,7 +243,7 @@ func (s *search) retire(t *trial, pending []*request) (rest, silent []*request) 
 			s.trials++
 			next := t.try(r)
 			fits := next != nil && !next.changed
-			if fits && !(next.silent && r.writes) {
+			if fits && !(r.writes && (next.silent || r.outcome == unknown)) {
 				continue
 			}
 			if fits {

@@ -121,7 +121,10 @@ func (u *user) drawScript() *redisCommand {
 	c.raises = u.oneIn(10)
 	c.mark = u.newMark()
 
-	args := []string{c.mark, strconv.Itoa(pick(u.Random, 0, 0, 0, costlyBytes)), ""}
+	args := []string{c.mark, "0", ""}
+	if u.oneIn(u.mix.costlyOdds) {
+		args[1] = strconv.Itoa(costlyBytes)
+	}
 	if c.raises {
 		args[2] = scriptError
 	}
@@ -136,6 +139,9 @@ func (u *user) drawScript() *redisCommand {
 	}
 
 	keys := pick(u.Random, nil, []string{u.focus}, []string{u.focus, c.mark}, []string{u.key(), u.key(), c.mark})
+	if u.narrow { // so that the scripts of a crowd wait for each other
+		keys = []string{u.focus}
+	}
 	c.words = slices.Concat(c.words, []string{strconv.Itoa(len(keys))}, keys, args)
 	return c
 }
@@ -330,6 +336,12 @@ func (u *user) redisWrite() {
 	u.connect(func(c *connection) { c.pipeline(nil, newRedisCommand(u.drawCommand(u.mix.redisWrites, true)...)) })
 }
 
+// redisPlainWrite sends a write without a condition. Only those can share an entry with the commands of other clients.
+func (u *user) redisPlainWrite() {
+	plain := []string{"SET key value", "APPEND key value", "INCRBY key delta"}
+	u.connect(func(c *connection) { c.pipeline(nil, newRedisCommand(u.drawCommand(plain, true)...)) })
+}
+
 func (u *user) redisPipeline() {
 	u.connect(func(c *connection) {
 		for range pick(u.Random, 1, 1, 2) {
@@ -346,8 +358,8 @@ func (u *user) redisPipeline() {
 func (u *user) redisScripts() {
 	u.connect(func(c *connection) {
 		var commands []*redisCommand
-		for range 1 + u.Random.IntN(2) {
-			command := pick(u.Random, u.drawScript(), u.drawMulti(2))
+		for range 1 + u.Random.IntN(3) {
+			command := pick(u.Random, u.drawScript(), u.drawScript(), u.drawMulti(2))
 			if command.words[0] == "EVAL" && u.oneIn(4) {
 				command.words[0] = "EVALSHA"
 				command.words[1] = scriptSHA

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type user struct {
 	slot    int
 	focus   string
 	padding int
+	// narrow is set if the user's requests name no other key than its focus.
+	narrow bool
 	// together, unless it is nil, waits until all members of the crowd are ready to send.
 	together func()
 
@@ -55,8 +58,9 @@ var kinds = map[plan.Protocol][]kind{
 		{(*user).httpTransaction, 3}, {(*user).httpRarity, 1},
 	},
 	plan.RedisProtocol: {
-		{(*user).redisPipeline, 5}, {(*user).redisWrite, 6}, {(*user).redisScripts, 4}, {(*user).redisWatch, 3},
-		{(*user).redisTransaction, 3}, {(*user).redisSession, 2}, {(*user).redisRarity, 2},
+		{(*user).redisPipeline, 5}, {(*user).redisWrite, 6}, {(*user).redisPlainWrite, 6}, {(*user).redisPlainWrite, 6},
+		{(*user).redisScripts, 4}, {(*user).redisScripts, 4}, {(*user).redisWatch, 3}, {(*user).redisTransaction, 3},
+		{(*user).redisSession, 2}, {(*user).redisRarity, 2},
 	},
 }
 
@@ -87,12 +91,12 @@ func (u *user) visit() {
 	}
 }
 
-// read makes a read at any replica, through a protocol of the plan.
+// read makes a read at any replica, through a protocol of the plan. Embedded reads are cheap enough to go to all.
 func (u *user) read() {
 	u.slot = u.Slot()
 	switch cmp.Or(u.world.Plan.Short, pick(u.Random, plan.ServerProtocol, plan.HTTPProtocol, plan.RedisProtocol)) {
 	case plan.ServerProtocol:
-		u.embeddedRead()
+		u.readEverywhere()
 	case plan.HTTPProtocol:
 		pick(u.Random, u.httpRead, u.clientRead)()
 	default:
@@ -110,21 +114,22 @@ func (u *user) crowd(k kind) {
 		padding = 128 << 10 // together they exceed the log's memory
 	}
 	size := k.crowdMax - u.Random.IntN(k.crowdMax/2+1)
-	sameReplica, sameKey := !u.oneIn(4), u.oneIn(2)
+	sameReplica, sameKey, narrow := !u.oneIn(4), u.oneIn(2), u.oneIn(2)
 	spread := pick(u.Random, 0, 0, u.world.Plan.SyncTime, u.world.CommitTime())
 
 	var ready, done sync.WaitGroup
 	ready.Add(size)
-	for range size {
+	for i := range size {
 		member := u.newUser(u.history, u.goClients, "")
 		member.slot = u.slot
 		member.focus = u.focus
 		member.padding = padding
+		member.narrow = narrow
 		if !sameReplica {
 			member.slot = member.Slot()
 		}
 		if !sameKey {
-			member.focus = pick(u.Random, u.mix.keys...)
+			member.focus = u.mix.keys[i%len(u.mix.keys)]
 		}
 
 		arrive := sync.OnceFunc(ready.Done)
@@ -187,7 +192,7 @@ func (u *user) useSession(session uint64, draw func(fresh bool) (*request, attem
 	var previous *request
 	serial := uint64(0)
 	for range 2 {
-		reuses := previous != nil && previous.outcome == acknowledged && u.oneIn(3) && u.hasVersion(checkedVersion)
+		reuses := previous != nil && previous.outcome == acknowledged && u.oneIn(3) && u.hasLogged(session, serial)
 		if !reuses {
 			serial += 1 + u.Random.Uint64N(2)
 		}
@@ -223,6 +228,15 @@ func (u *user) useSession(session uint64, draw func(fresh bool) (*request, attem
 		r.forbid("its session is closed")
 	}
 	repeatFirst()
+}
+
+// hasLogged reports whether the log has a command with a serial, and the store would notice another one with it. A replica answers
+// some commands without the log, for example those that are too large.
+func (u *user) hasLogged(session, serial uint64) bool {
+	checks := u.hasVersion(checkedVersion)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return checks && slices.ContainsFunc(u.history.states, func(s *state) bool { return s.command.Session == session && s.command.Serial == serial })
 }
 
 // opened finishes a request for a session, which is named after the entry that has opened it.
