@@ -31,6 +31,7 @@ type reflexes struct {
 	strays           []strays   // likewise
 	filters          uint32     // counts the filters; only the latest is in effect
 	lagging          *host      // its disk stalls until the power fails; nil if there is none
+	churns, churned  int        // how many more elections the current churn waits for, and the replica that it aims at
 }
 
 type reflex struct {
@@ -58,6 +59,8 @@ const (
 	reactRelease
 	reactUnfilter
 	reactBlackOut
+	reactRequests
+	reactMoveLeader
 )
 
 func (r *reflexes) begin() {
@@ -96,6 +99,10 @@ func (r *reflexes) saw(t trigger, h *host) {
 	}
 	if t == triggerAhead && h == r.lagging {
 		r.later(r.upTo(4), reactBlackOut, h.index, 0)
+	}
+	if t == triggerLeader && r.churns > 0 {
+		r.churns--
+		r.later(r.upTo(2), reactRequests, r.churned, 0)
 	}
 	for i := range r.list {
 		if x := &r.list[i]; x.on == t {
@@ -229,6 +236,8 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		r.lag(h, l)
 	case do == plan.ReactFill && has(scenario.FaultDiskFull):
 		r.rare.fill(h.index)
+	case do == plan.ReactChurn:
+		r.churn(h)
 	case do == plan.ReactRequest:
 		r.request(-1)
 	case do == plan.ReactBurst:
@@ -242,6 +251,10 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		r.endFaults(h, l)
 	case do == reactBlackOut:
 		r.blackOut(h)
+	case do == reactRequests:
+		r.churnRequests(h)
+	case do == reactMoveLeader:
+		r.moveLeader(h, l)
 	case do == reactCampaign:
 		r.operator.send(plan.OpCampaign, h.index, core.Change{}, 0)
 	case do == reactRelease:

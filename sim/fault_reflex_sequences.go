@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -77,5 +78,37 @@ func (r *reflexes) blackOut(h *host) {
 		r.reboot(scenario.FaultPowerAll, r.w.machines())
 	default:
 		r.strike(plan.ReactReboot, h)
+	}
+}
+
+// churn moves leadership several times in a row, with new requests at h before each move. Half of the time, something
+// keeps them pending: its disk or its state machine stalls, or some of its messages are held up.
+func (r *reflexes) churn(h *host) {
+	r.churns, r.churned = 2+r.w.source.Choose(r.details, 4), h.index
+	if n := r.w.source.Choose(r.details, 6); n >= 3 {
+		r.strike([...]plan.Reaction{plan.ReactHoldSync, plan.ReactStallApply, plan.ReactFilter}[n-3], h)
+	}
+	r.strike(reactRequests, h)
+}
+
+// churnRequests begins a round of a churn.
+func (r *reflexes) churnRequests(h *host) {
+	r.burst(h.index)
+	if h.replica != nil {
+		r.request(h.index)
+	}
+	r.later(r.upTo(1), reactMoveLeader, h.index, 0)
+}
+
+// moveLeader ends a round of a churn, with a transfer or a partition. Leadership often returns to h.
+func (r *reflexes) moveLeader(h *host, leader int) {
+	switch n := r.w.source.Choose(r.details, 4); {
+	case leader < 0:
+	case n == 3 || !r.requests(plan.OpTransfer):
+		r.strike(plan.ReactFlap, h)
+	case n == 2 || leader == h.index:
+		r.operator.ask(plan.OpTransfer, leader)
+	default:
+		r.operator.send(plan.OpTransfer, leader, core.Change{}, h.id)
 	}
 }

@@ -59,6 +59,7 @@ import (
 //	reboot       it loses power, and restarts at once (power-one)
 //	lag          its disk stalls under load, and then the power fails there or everywhere (disk-stall, power-one, power-all)
 //	fill         its disk is nearly full for a while (disk-full)
+//	churn        leadership moves several times in a row, each time just after it has got requests (transfer, isolate)
 //	request      the operator sends the leader any of its requests
 //	burst        all idle clients send it their next operation at once
 //	call         it gets such a burst or request, or its host makes any other call of the replica or of its log
@@ -77,8 +78,6 @@ func (s *Scenario) checkReflexes() error {
 	err := within("reflexes length", len(s.Reflexes), 0, reflexesMax)
 	for i, r := range s.Reflexes {
 		switch field := fmt.Sprintf("reflexes[%d]", i); {
-		case r.Do == "churn":
-			return fmt.Errorf("%s.do is %q, which no longer exists: use v0.10.0 to repeat a saved run, or write \"flap\" instead", field, r.Do)
 		case !slices.Contains(plan.MomentNames[1:], r.On):
 			return fmt.Errorf("%s.on is %q, want one of %q", field, r.On, plan.MomentNames[1:])
 		case !slices.Contains(plan.ReactionNames[:], r.Do):

@@ -124,7 +124,7 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 		}
 	}
 	for range d.Between("rough/reflexes", 3, 8) {
-		d.reflex(s, plan.MomentNames[1:], plan.ReactionNames[:])
+		d.reflex(s, plan.MomentNames[1:], plan.ReactionNames[:plan.ReactChurn])
 	}
 	if d.Chance("rough/calls", 1, 4) {
 		s.addReflex("phase", "call", 100)

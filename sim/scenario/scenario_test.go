@@ -267,3 +267,11 @@ func TestParseIgnoresPlainResponses(t *testing.T) {
 		t.Errorf("an unknown field gives %v", err)
 	}
 }
+
+// Scenarios that v0.10.0 has saved may have a reaction that random ones no longer draw.
+func TestParseKeepsChurn(t *testing.T) {
+	s, err := ParseScenario([]byte(`{"reflexes": [{"on": "vote", "do": "churn", "percent": 5}]}`))
+	if err != nil || len(s.Reflexes) != 1 || s.Reflexes[0].Do != "churn" {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}

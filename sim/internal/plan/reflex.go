@@ -43,6 +43,7 @@ const (
 	ReactCall
 	ReactAgain
 	ReactWithhold
+	ReactChurn // only in saved and written scenarios; random ones draw the reactions before it
 	ReactionCount
 )
 
@@ -50,5 +51,5 @@ const (
 var ReactionNames = [ReactionCount]string{
 	"fault", "cut-off", "cut-half", "rival", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync",
 	"stall-apply", "crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
-	"snapshot-all", "outrun", "reboot", "lag", "fill", "stray", "pause", "relapse", "call", "again", "withhold",
+	"snapshot-all", "outrun", "reboot", "lag", "fill", "stray", "pause", "relapse", "call", "again", "withhold", "churn",
 }
