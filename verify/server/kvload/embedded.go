@@ -193,7 +193,7 @@ func (e embedded) readWith(method string, level server.Level) *commandCall {
 	e.call(method, func(ctx context.Context) {
 		var result server.Result
 		var err error
-		drifts := e.process.Drifts()
+		drifts := method == "Read" && e.process.Drifts() // another replica may serve SubmitRead
 		switch method {
 		case "Read":
 			result, err = s.Read(ctx, encoded, level)

@@ -49,6 +49,9 @@ func (u *user) drawCommand(templates []string, alone bool) (words []string) {
 
 	absolute := slices.ContainsFunc(words, func(word string) bool { return timeUnits[word].absolute })
 	if absolute && (u.world.Plan.Has(plan.ClockJump) || !u.hasVersion(boundedVersion)) {
+		if strings.HasSuffix(words[0], "EXPIRETIME") { // a read must remain one
+			return []string{"PTTL", u.key()}
+		}
 		return []string{"PSETEX", u.key(), u.argument("millis", nil, alone), u.value()}
 	}
 	return words
