@@ -86,6 +86,11 @@ func (t *trial) do(c kv.Command) (r kv.Reply) {
 	encoded := t.machine.Apply(t.machine.Index()+1, target.machine.Time(), kv.AppendCommand(nil, &c), nil)
 	_ = kv.DecodeReply(encoded, &r) // the store has just encoded it
 
+	// A stale read may see a state from before the upgrade that has allowed its command. Only entries are refused for that.
+	if r.Status == kv.StatusBadCommand && t.request.stale {
+		r = query(t.machine, c)
+	}
+
 	t.checkNotOverdue(r.Deadline)
 	for _, item := range r.Items {
 		t.checkNotOverdue(item.Deadline)
