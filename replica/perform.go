@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 )
 
 // This file is the only place that handles a core.Ready. It follows the order of the fields, except that proposals are

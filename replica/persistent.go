@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 )
 
 // Persistent is a StateMachine that keeps its state on its own disk, such as a database. It resumes from there after a

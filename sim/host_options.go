@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

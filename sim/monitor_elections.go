@@ -5,7 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/check"
 	"github.com/seaworthy-raft/seaworthy/internal/check/exempt"
 	"github.com/seaworthy-raft/seaworthy/internal/check/spec"
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 )
 
 // A replica that campaigns late, miscounts ballots or leaves a request unanswered only delays an election, and another

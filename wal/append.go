@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 

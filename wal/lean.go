@@ -1,6 +1,6 @@
 package wal
 
-import "github.com/seaworthy-raft/seaworthy/internal/threshold"
+import "github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 
 // A log with a journal is one of many on its host, and most of those are small or idle. With segments of 16 MiB, a thousand
 // empty logs would take 16 GiB. Such a log therefore begins with a small segment, and keeps little more disk space and memory

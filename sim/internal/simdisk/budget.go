@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/threshold"
+	"github.com/seaworthy-raft/seaworthy/internal/host/threshold"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
