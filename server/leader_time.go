@@ -8,7 +8,7 @@ import (
 )
 
 // A follower's log time continues from the last entry that it has received, so after a restart or a delayed entry it
-// lags. Keys expire by the leader's clock, which therefore accompanies heartbeats (transport.FrameClock).
+// lags. Keys expire by the leader's clock, which therefore accompanies heartbeats and read indexes (transport.FrameClock).
 
 // leaderClock is a reading of a leader's log time.
 type leaderClock struct {
