@@ -45,6 +45,11 @@ func (c *commandCall) compare(t *trial) {
 		return
 	}
 
+	// The store stops decoding at a limit. Which refusal follows depends on the clock and the quota, which the model leaves out or adds.
+	if want.Status == kv.StatusTooLarge && c.got.Status == kv.StatusBadCommand && c.command.Check() != nil {
+		return
+	}
+
 	if want.Status == kv.StatusOK && want.Deadline != 0 && c.lives >= 0 {
 		t.checkTimeLeft(*want, c.lives, time.Millisecond)
 	} else {

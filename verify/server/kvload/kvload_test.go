@@ -42,6 +42,16 @@ func TestEveryKindOfStep(t *testing.T) {
 	}
 }
 
+func TestEveryProtocolPasses(t *testing.T) {
+	for _, protocol := range []plan.Protocol{plan.ServerProtocol, plan.HTTPProtocol, plan.RedisProtocol} {
+		seed := uint64(1)
+		for p := plan.NewShort(seed); p.Short != protocol || p.Has(plan.WipeFounder); p = plan.NewShort(seed) {
+			seed++
+		}
+		mustPass(t, plan.NewShort(seed))
+	}
+}
+
 // These runs do not repeat exactly, but they let the race detector see the whole server under faults.
 func TestSeeds(t *testing.T) {
 	testsize.Slow(t)

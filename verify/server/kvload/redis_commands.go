@@ -447,7 +447,7 @@ func (m redisModel) expire(name, key string, old kv.Reply, args []string) string
 	holds := map[string]bool{"NX": old.Deadline == 0, "XX": old.Deadline != 0, "GT": after > before, "LT": after < before}
 	compares := slices.Contains(args, "GT") || slices.Contains(args, "LT")
 	// A comparison is also sent with an absolute time. A cluster that keeps none gets the time that is left instead.
-	current, _ := m.history.states[m.request.first.before()].machine.Versions()
+	current, _ := m.request.history.states[m.request.first.before()].machine.Versions()
 	converted := current < boundedVersion || !m.request.load.promises(boundedVersion)
 	mixed := old.Deadline != 0 && isRelative(old.Deadline) != isRelative(ttl)
 	if compares && (mixed || converted) {
