@@ -23,7 +23,7 @@ func TestStepsThatNeedSettings(t *testing.T) {
 		{plan.Backups, "", func(p *plan.Plan) { p.Durable, p.SnapshotBytes = true, 4<<20 }, "cannot save a snapshot"},
 		{plan.Restart, "resign-first", func(p *plan.Plan) {
 			p.Dense, p.Options = true, plan.Options{SnapshotInterval: time.Second, RetainSnapshots: 1, Record: true, NoLeases: true}
-		}, "restart (resign-first)"},
+		}, "restart (resign-first, patient)"},
 	} {
 		t.Run(string(c.kind), func(t *testing.T) {
 			t.Parallel()
