@@ -11,7 +11,7 @@ import (
 func (s *Single) Explain(w io.Writer, out *SingleOutcome) error {
 	o := Options{Focus: s.Focus, Scenario: s.Scenario, Workload: s.Workload, Disk: s.Disk, Host: s.Host}
 	o.setDefaults()
-	so := o.simOptions(s.Seed)
+	var so *sim.Options
 	if s.Repro != nil {
 		var err error
 		if so, err = s.Repro.Options(); err != nil {
