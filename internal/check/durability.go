@@ -84,7 +84,7 @@ func (c *Checker) checkDurable(i int) *violation {
 	r := &c.replicas[i]
 	st := &r.st
 	if r.told.lost && !st.Lost {
-		return c.violation(i, PropertyTrueDurability, "the leader has told it that its disk was lost, but it goes on as before")
+		return c.violation(i, PropertyTrueDurability, "the leader has told it that its disk was lost, but it ignores that")
 	}
 
 	// Within a term, no leader removes what was acknowledged to it.

@@ -13,7 +13,7 @@
 //   - An old message may arrive again at any time. Each shape of message has the same chance, however rare it is.
 //   - The faults end when the cluster has had no leader for a while, because little can go wrong without one.
 //
-// Package sim calls [Run] for a scenario that has Tiny set, and turns what its [Observer] is told into the usual trace.
+// Package sim calls [Run] for a scenario that has Tiny set, and turns the calls to its [Observer] into the usual trace.
 //
 //	run.go        the cluster, and the order of its work
 //	dice.go       decisions, and how they lie on the tape

@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// An Observer is told what happens in a run. It knows a replica by its position, which is its ID minus 1. It must not
+// An Observer receives the events of a run. It knows a replica by its position, which is its ID minus 1. It must not
 // modify or keep what it is given.
 type Observer interface {
 	// Tick begins a tick, and Step an event within it. Each reports whether the run may continue.

@@ -66,7 +66,7 @@ func New(w *serversim.World) serversim.Workload {
 	r := w.NewRandom()
 	l.mix = l.drawMix(r)
 	l.quota = w.Plan.QuotaBytes
-	if w.Plan.Short != "" && r.IntN(4) == 0 { // it has room for some of the keys
+	if w.Plan.Short != "" && r.IntN(4) == 0 { // a quota that only some of the keys fit
 		l.quota = uint64(kv.KeyOverheadBytes * (2 + r.IntN(2*len(l.mix.keys))))
 	}
 	if w.Plan.Short != "" && !l.hasLocks() {
