@@ -107,6 +107,24 @@ func TestFollowerKnowsTheLeadersClock(t *testing.T) {
 	})
 }
 
+// A new leader sets its clock back by a tick. A read that reported that time would give a key more time to live than was set.
+func TestReadIsNotEarlierThanItsState(t *testing.T) {
+	inLab(t, func(l *lab) {
+		times := make(chan uint64, 3)
+		leader := l.startLedBy1(func(c *Config) { c.Machine = &stamped{times: times} })
+		l.write(leader, 1)
+		written := <-times
+
+		l.must(leader.Transfer(l.within(time.Minute), 2))
+		for _, level := range []Level{Linearizable, Lease, Stale} {
+			r, err := l.servers[2].Read(l.within(time.Minute), nil, level)
+			if err != nil || r.Time < written {
+				t.Errorf("a %v read reports the log time %d after a write at %d: %v", level, r.Time, written, err)
+			}
+		}
+	})
+}
+
 // A stale read that arrives before the first tick must not see the empty state machine under the snapshot's index.
 func TestStaleReadAtStartupSeesTheSnapshot(t *testing.T) {
 	inLab(t, func(l *lab) {
