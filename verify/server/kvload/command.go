@@ -2,6 +2,7 @@ package kvload
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"time"
 
@@ -45,7 +46,11 @@ func (c *commandCall) compare(t *trial) {
 		return
 	}
 
-	// The store stops decoding at a limit. Which refusal follows depends on the clock and the quota, which the model leaves out or adds.
+	// The store stops decoding at a limit, and may then call the command malformed. That depends on its conditions, and on the
+	// clock and the quota, which the model leaves out or adds.
+	if want.Status == kv.StatusBadCommand && errors.Is(c.command.Check(), kv.ErrTooLarge) {
+		want.Status = kv.StatusTooLarge
+	}
 	if want.Status == kv.StatusTooLarge && c.got.Status == kv.StatusBadCommand && c.command.Check() != nil {
 		return
 	}

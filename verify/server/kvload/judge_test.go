@@ -93,3 +93,17 @@ func TestJudge(t *testing.T) {
 		})
 	}
 }
+
+// The model's store stops decoding this transaction before the condition that explains its version of the encoding.
+func TestOversizedCommandMustBeRefused(t *testing.T) {
+	oversized := kv.Command{Op: kv.OpTxn, Reads: make([][]byte, kv.TxnReadsMax+1),
+		Conditions: []kv.Condition{{Kind: kv.ConditionAbsentSince, Key: []byte(firstKey), Version: 1}}}
+	for status, want := range map[kv.Status]plan.Property{kv.StatusTooLarge: "", kv.StatusBadCommand: "", kv.StatusOK: plan.Linearizability} {
+		call := &commandCall{command: oversized, got: &kv.Reply{Status: status}, lives: -1}
+		h := logOf()
+		h.requests = []*request{{outcome: acknowledged, first: stageOf(0), last: stageOf(0), model: call.compare}}
+		if got, detail := judge(h); got != want {
+			t.Errorf("the reply %v gives %q, want %q\n%s", status, got, want, detail)
+		}
+	}
+}

@@ -99,7 +99,10 @@ func (u *user) hold(ctx context.Context, lock *sharedLock, l *client.Lock, hold 
 	hold.From = u.world.Now()
 	hold.Until = -1
 	if u.oneIn(3) {
-		holder, err := u.goClient().Holder(ctx, lock.key)
+		// The lock may be renewed forever while this client knows only a removed replica.
+		attempt, cancel := context.WithTimeout(ctx, serversim.AttemptTimeout)
+		holder, err := u.goClient().Holder(attempt, lock.key)
+		cancel()
 		if err == nil && ctx.Err() == nil && string(holder.Value) != hold.Client && !ended() {
 			u.world.Fail(plan.MutualExclusion, fmt.Sprintf("%s holds the lock, but Holder returns %q", hold.Client, holder.Value))
 		}
