@@ -289,11 +289,17 @@ func (r *Replica) failTask(t *Task) {
 	r.halt(HaltStateMachine, t.err)
 }
 
+// checkpointSkipper is a Host that for now uses only one of 2^k checkpoints, so that no batch needs to be split at the others.
+type checkpointSkipper interface{ CheckpointLevel() (k int) }
+
 // beforeCheckpoint returns how many entries precede the last entry's period; see Options.CheckpointTicks.
 func (r *Replica) beforeCheckpoint(entries []core.Entry) int {
 	period := r.options.CheckpointTicks
 	if period == 0 {
 		return 0
+	}
+	if host, ok := r.host.(checkpointSkipper); ok {
+		period <<= host.CheckpointLevel()
 	}
 	last := entries[len(entries)-1].Time
 	return sort.Search(len(entries), func(i int) bool { return entries[i].Time >= last-last%period })

@@ -450,3 +450,52 @@ func TestSlowDigestSkipsCheckpoints(t *testing.T) {
 		}
 	})
 }
+
+// database is an adder whose commands take 4 ms each, and whose commits take 40 ms.
+type database struct{ *adder }
+
+func (d database) Apply(index, logTime uint64, command, reply []byte) []byte {
+	time.Sleep(4 * time.Millisecond)
+	return d.adder.Apply(index, logTime, command, reply)
+}
+
+func (database) Applied() (index, term uint64, ok bool) { return 0, 0, true }
+func (database) Sync() error                            { return nil }
+
+func (database) Commit(_, _ uint64) error {
+	time.Sleep(40 * time.Millisecond)
+	return nil
+}
+
+// A checkpoint costs such a state machine one more commit, which would be 4 % of its time.
+func TestOnlyAnOverloadedDatabaseSkipsCheckpoints(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		const seconds = 24
+		leader := l.startLedBy1(func(c *Config) { c.Machine = database{&adder{}} })
+		measures := leader.Measures()
+		load := func(perSecond int) (digests, batches int) {
+			digests = -int(measures.Checkpoints.Read().Count)
+			batches = -int(measures.Applies.Read().Count)
+			for range seconds * perSecond {
+				_ = leader.ProposeAsync([]byte("a"), func(Result, error) {}) // an overloaded leader refuses some
+				time.Sleep(time.Second / time.Duration(perSecond))
+			}
+			return digests + int(measures.Checkpoints.Read().Count), batches + int(measures.Applies.Read().Count)
+		}
+
+		if digests, _ := load(50); digests < seconds-1 {
+			t.Errorf("%d digests in %d s at a fifth of the capacity", digests, seconds)
+		}
+
+		load(260) // the backlog fills
+		l.servers[3].config.Machine.(database).skew.Store(1)
+		digests, batches := load(260)
+		if digests > 4 || batches > 2*seconds {
+			t.Errorf("%d digests and %d batches in %d s of overload", digests, batches, seconds)
+		}
+		if !l.servers[3].Divergence().Stopped || leader.Divergence().Err() != nil {
+			t.Errorf("the diverged replica reports %+v, and the leader %+v", l.servers[3].Divergence(), leader.Divergence())
+		}
+	})
+}

@@ -89,6 +89,9 @@ func (l *loop) Event(e core.Event) { l.reporter.reportEvent(e) }
 // SaveFailed implements replica.Host.
 func (l *loop) SaveFailed(err error, retryTicks uint64) { l.saves.noteFailure(err, retryTicks) }
 
+// CheckpointLevel tells the replica at which checkpoints it must split a batch.
+func (l *loop) CheckpointLevel() int { return l.comparison.level() }
+
 // PausesTimeRecords tells the replica whether a simulation is waiting for the log to stop growing.
 func (l *loop) PausesTimeRecords() bool {
 	return l.auditor != nil && l.auditor.TimeRecordsPaused != nil && l.auditor.TimeRecordsPaused.Load()
