@@ -19,7 +19,7 @@ type Options struct {
 	Applied core.EntryID
 	// CheckpointTicks, if not zero, divides log time into periods of that length. A batch of committed entries that
 	// reaches into a new period is split into two tasks there, so that the host can inspect the state at the same
-	// entries on every replica.
+	// entries on every replica. Package server skips some of these checkpoints if they cost too much.
 	CheckpointTicks uint64
 	// TicksPerSecond sets how often a leader records the log time for a Timed state machine. Zero means 100.
 	TicksPerSecond uint64

@@ -451,11 +451,14 @@ func TestSlowDigestSkipsCheckpoints(t *testing.T) {
 	})
 }
 
-// database is an adder whose commands take 4 ms each, and whose commits take 40 ms.
-type database struct{ *adder }
+// database is an adder whose commits take 40 ms.
+type database struct {
+	*adder
+	perCommand time.Duration
+}
 
 func (d database) Apply(index, logTime uint64, command, reply []byte) []byte {
-	time.Sleep(4 * time.Millisecond)
+	time.Sleep(d.perCommand)
 	return d.adder.Apply(index, logTime, command, reply)
 }
 
@@ -467,35 +470,70 @@ func (database) Commit(_, _ uint64) error {
 	return nil
 }
 
-// A checkpoint costs such a state machine one more commit, which would be 4 % of its time.
+// offer proposes bursts of commands at even intervals for some seconds. It returns how many digests and batches the leader's state
+// machine has had meanwhile.
+func offer(leader *Server, seconds, burstsPerSecond, burst int) (digests, batches int) {
+	measures := leader.Measures()
+	digestsBefore, batchesBefore := measures.Checkpoints.Read().Count, measures.Applies.Read().Count
+	for range seconds * burstsPerSecond {
+		for range burst {
+			_ = leader.ProposeAsync([]byte("a"), func(Result, error) {}) // an overloaded leader refuses some
+		}
+		time.Sleep(time.Second / time.Duration(burstsPerSecond))
+	}
+	return int(measures.Checkpoints.Read().Count - digestsBefore), int(measures.Applies.Read().Count - batchesBefore)
+}
+
+// A checkpoint costs a database one more commit, which would be 4 % of its time.
 func TestOnlyAnOverloadedDatabaseSkipsCheckpoints(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		const seconds = 24
-		leader := l.startLedBy1(func(c *Config) { c.Machine = database{&adder{}} })
-		measures := leader.Measures()
-		load := func(perSecond int) (digests, batches int) {
-			digests = -int(measures.Checkpoints.Read().Count)
-			batches = -int(measures.Applies.Read().Count)
-			for range seconds * perSecond {
-				_ = leader.ProposeAsync([]byte("a"), func(Result, error) {}) // an overloaded leader refuses some
-				time.Sleep(time.Second / time.Duration(perSecond))
+		leader := l.startLedBy1(func(c *Config) { c.Machine = database{&adder{}, 4 * time.Millisecond} })
+		for _, burst := range []int{1, 60} {
+			if digests, _ := offer(leader, seconds, 60/burst, burst); digests < seconds-1 {
+				t.Errorf("%d digests in %d s at a quarter of the capacity, in bursts of %d", digests, seconds, burst)
 			}
-			return digests + int(measures.Checkpoints.Read().Count), batches + int(measures.Applies.Read().Count)
 		}
 
-		if digests, _ := load(50); digests < seconds-1 {
-			t.Errorf("%d digests in %d s at a fifth of the capacity", digests, seconds)
-		}
-
-		load(260) // the backlog fills
+		offer(leader, seconds, 260, 1) // the backlog fills
 		l.servers[3].config.Machine.(database).skew.Store(1)
-		digests, batches := load(260)
-		if digests > 4 || batches > 2*seconds {
+		if digests, batches := offer(leader, seconds, 260, 1); digests > 5 || batches > 2*seconds {
 			t.Errorf("%d digests and %d batches in %d s of overload", digests, batches, seconds)
 		}
 		if !l.servers[3].Divergence().Stopped || leader.Divergence().Err() != nil {
 			t.Errorf("the diverged replica reports %+v, and the leader %+v", l.servers[3].Divergence(), leader.Divergence())
 		}
+
+		time.Sleep(seconds * time.Second)
+		if digests, _ := offer(leader, seconds, 1, 0); digests < seconds/2 {
+			t.Errorf("%d digests in %d idle seconds after the overload", digests, seconds)
+		}
 	})
+}
+
+// Only the digest of the overloaded replica can tell which of the two others has diverged.
+func TestOverloadedReplicaSettlesADisputeAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, before := range []int{11, 15} { // in at least one case, the next checkpoint that it would use is far away
+		inLab(t, func(l *lab) {
+			leader := l.startLedBy1(func(c *Config) {
+				m := database{&adder{}, 3300 * time.Microsecond}
+				if c.ID == 1 {
+					m.perCommand = 4 * time.Millisecond
+				}
+				c.Machine = m
+			})
+			offer(leader, before, 220, 1)
+			if digests, _ := offer(leader, 8, 220, 1); digests > 2 {
+				t.Fatalf("the leader has taken %d digests in 8 s, so it is not overloaded", digests)
+			}
+
+			l.servers[3].config.Machine.(database).skew.Store(1)
+			offer(leader, 4, 220, 1)
+			if d := l.servers[2].Divergence(); d.InDoubt || !slices.Equal(d.Diverged, []core.ReplicaID{3}) {
+				t.Errorf("4 s after replica 3 has diverged, replica 2 reports %+v", d)
+			}
+		})
+	}
 }

@@ -38,7 +38,6 @@ type Meter struct {
 	// ownShare is the part of took that is not overhead. It must cover the same batches: the share of one tiny batch, as a
 	// checkpoint splits off, would make the commands of a large one look almost free.
 	ownShare float64
-	full     bool // the commands of the latest batch were a whole backlog
 
 	running int // the commands of the batch in progress
 	began   time.Time
@@ -94,7 +93,6 @@ func (m *Meter) End(took time.Duration, skipped bool) {
 
 	m.noteOverhead(b)
 	m.ownShare = max(1-m.batches*float64(m.overhead)/float64(max(m.took, 1)), 0)
-	m.full = took-m.overhead >= backlogMax
 	m.totals.Commands += int64(b.commands)
 	m.totals.Took += took - min(m.overhead, OverheadIgnored)
 }
@@ -143,14 +141,10 @@ func (m *Meter) BacklogMax() time.Duration {
 	return backlogLimit(m.overhead)
 }
 
-// SplitCost returns the time for commands that is lost if a batch is split in two. It is zero unless the latest batch has shown
-// that the state machine is overloaded.
-func (m *Meter) SplitCost() time.Duration {
+// Overhead returns the part of a batch's time that does not depend on its size.
+func (m *Meter) Overhead() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.full {
-		return 0
-	}
 	return m.overhead
 }
 
