@@ -2,7 +2,7 @@
 #
 #   docker build -t simrun -f deploy/kubernetes/Dockerfile .
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 # A separate layer, so that modules are downloaded again only when these files change.
 COPY go.mod go.sum ./

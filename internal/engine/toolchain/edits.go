@@ -9,7 +9,7 @@ import (
 var releases = []string{"go1.26", "go1.27"}
 
 // fallbacks has a tested toolchain of each release, newest first, for users whose own cannot be patched.
-var fallbacks = []string{"go1.27.3", "go1.26.8"}
+var fallbacks = []string{"go1.27.5", "go1.26.8"}
 
 // An edit inserts code after the single occurrence of a text in a file of GOROOT/src, or replaces that text. If only
 // is set, the edit is for that release.
