@@ -1104,3 +1104,17 @@ func TestLateRejectionEndsWithItsLeader(t *testing.T) {
 	w.look(1)
 	w.silent()
 }
+
+// After a pause, an overdue tick can begin a term in the same event as a message of the former leader arrives. That message is
+// no contact with a leader.
+func TestMessageOfATermThatHasJustEndedIsNoContact(t *testing.T) {
+	w := settled(t, 3)
+	w.atOnce = true
+	w.tick += 10
+	late := w.heartbeat(0, 1, 3)
+	w.cores[1].st.Term++
+	w.receive(late)
+	if since := w.c.replicas[1].stickiness.since; since == w.tick {
+		t.Errorf("the message counts as a contact at tick %d", since)
+	}
+}

@@ -149,11 +149,7 @@ func (c *Checker) noteLeader(i int, m *core.Message, sent, round uint64) {
 		h.sent, h.round = max(h.sent, sent), max(h.round, round)
 	}
 	r := &c.replicas[i]
-	own := r.st.Term
-	if len(c.configuration(i).Voters) == 1 {
-		own = r.core.Status().Term // it may have entered another term in this very event
-	}
-	if term >= own {
+	if term >= r.core.Status().Term { // an overdue tick may have begun another term in this very event
 		r.stickiness.since, r.stickiness.free = c.view.Ticks(i), false
 	} else if m.Kind != core.KindTimeoutNow {
 		if st := r.core.Status(); st.DurableTerm != st.Term {
