@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -60,6 +61,7 @@ const (
 // search is a depth-first search for the order of a history's requests.
 type search struct {
 	history  *history
+	requests []*request           // those of the history, and those that it has inherited
 	entering map[stage][]*request // by their first stage
 	failed   map[string]bool      // the positions from which no order exists
 	lessons  map[*request]lesson
@@ -113,6 +115,8 @@ func judge(h *history) (plan.Property, string) {
 		}
 	}
 
+	s.requests = slices.Concat(h.requests, inherited)
+
 	var furthest front
 	for range restartsMax {
 		s.front = front{}
@@ -127,6 +131,7 @@ func judge(h *history) (plan.Property, string) {
 			break
 		}
 		s.learn()
+		runtime.GC() // a simulation collects garbage only while all goroutines are blocked
 	}
 	return s.report(furthest)
 }
@@ -178,7 +183,7 @@ func (s *search) learn() {
 		return
 	}
 
-	for _, r := range s.history.requests {
+	for _, r := range s.requests {
 		if !r.writes || r.outcome == refused || at < r.first || at > r.last {
 			continue
 		}
@@ -385,7 +390,7 @@ func (s *search) report(furthest front) (plan.Property, string) {
 		text.WriteString("\nthe search has given up before it had tried every order")
 	}
 
-	for _, r := range h.requests {
+	for _, r := range s.requests {
 		if r == blocked || !r.writes || r.began > target.at {
 			continue
 		}

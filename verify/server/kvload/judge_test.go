@@ -1,6 +1,7 @@
 package kvload
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -105,5 +106,31 @@ func TestOversizedCommandMustBeRefused(t *testing.T) {
 		if got, detail := judge(h); got != want {
 			t.Errorf("the reply %v gives %q, want %q\n%s", status, got, want, detail)
 		}
+	}
+}
+
+// A client may repeat a call until it reaches the recovered cluster. The search must learn that it has used such a request too early.
+func TestJudgeLearnsAboutInheritedRequests(t *testing.T) {
+	// Many requests with one effect lie between two entries, and give a backtracking search too many orders to try.
+	const between = 40
+	h := logOf(strings.Fields("a " + strings.Repeat("b ", between) + "a")...)
+	h.cluster.Origin = serversim.Recovered
+	h.parent = logOf()
+	h.requests = []*request{appends("a", unknown, 0, 0)}
+	h.requests[0].model = func(t *trial) { // it can explain only the first entry
+		if t.get(firstKey).Status == kv.StatusNotFound {
+			t.do(appendOf("a"))
+		}
+	}
+	for range between {
+		h.requests = append(h.requests, appends("b", unknown, 0, 0))
+	}
+	h.parent.requests = []*request{appends("a", unknown, 0, 0)}
+	for i, r := range slices.Concat(h.requests, h.parent.requests) {
+		r.number = i + 1
+	}
+
+	if got, detail := judge(h); got != "" {
+		t.Errorf("got %q\n%s", got, detail)
 	}
 }
