@@ -39,7 +39,7 @@ import (
 // create decodes and validates an object as an API server does.
 func create(text []byte) (runtime.Object, error) {
 	codecs := serializer.NewCodecFactory(legacyscheme.Scheme, serializer.EnableStrict)
-	obj, err := runtime.Decode(codecs.UniversalDecoder(), text)
+	obj, kind, err := codecs.UniversalDecoder().Decode(text, nil, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -65,6 +65,7 @@ func create(text []byte) (runtime.Object, error) {
 	}
 	rest.FillObjectMetaSystemFields(obj.(metav1.Object))
 	ctx := request.WithNamespace(request.NewContext(), metav1.NamespaceDefault)
+	ctx = request.WithRequestInfo(ctx, &request.RequestInfo{APIGroup: kind.Group, APIVersion: kind.Version})
 	if err := rest.BeforeCreate(strategy, ctx, obj); err != nil {
 		return nil, err
 	}
