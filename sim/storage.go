@@ -321,7 +321,9 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 	if err != nil {
 		return t.fail("the storage does not accept write %d: %v", wr.Seq, err)
 	}
-	t.ioBudget.Note(wr)
+	if t.log != nil {
+		t.ioBudget.Note(t.log, wr)
+	}
 	t.shortened = t.shortened || wr.Truncate != 0 || wr.Reset
 	return nil
 }

@@ -20,6 +20,7 @@ type IOBudget struct {
 	before  uint64 // vfs.Mem.Work when the log was opened
 	allowed uint64 // the most writes and syncs that the log can have needed
 	bytes   uint64 // the most bytes that it can have needed to write
+	pending uint64 // the bytes of the entries in the log's buffer
 	hard    core.HardState
 	began   int64 // wal.Log.Written when the log was opened
 
@@ -54,7 +55,7 @@ const (
 	slackWork = 2 * segmentWork
 )
 
-// logBlocks is the overhead of a sync in blocks: the frame's header, its parity, and the rest of the last block.
+// logBlocks is the overhead of a frame in blocks: its header, its parity, and the rest of the last block.
 const logBlocks = 3
 
 // stretchBytes is how much the log buffers, and how much it writes between two synced marks.
@@ -86,8 +87,8 @@ func (f *IOBudget) NoteFull() { f.allowed += segmentWork }
 // NoteTrim adds the cost of wal.Log.Trim.
 func (f *IOBudget) NoteTrim() { f.allowed += syncWork + stateWork }
 
-// Note adds the cost of a write to the budget.
-func (f *IOBudget) Note(w *replica.Write) {
+// Note adds the cost of a write to disk d to the budget.
+func (f *IOBudget) Note(d *Disk, w *replica.Write) {
 	if h := w.HardState; w.HardStateSet {
 		h.Commit = f.hard.Commit
 		if h != f.hard || !w.ChangesLog() {
@@ -99,7 +100,11 @@ func (f *IOBudget) Note(w *replica.Write) {
 		f.highest = max(f.highest, w.Entries[n-1].Index)
 		for i := range w.Entries {
 			f.bytes += 2 * w.Entries[i].Bytes()
+			f.pending += w.Entries[i].Bytes()
 		}
+	}
+	if int64(f.pending) >= threshold.Bytes[int64](d.Shift, stretchBytes) {
+		f.noteFrame(d)
 	}
 	f.compact, f.keep = max(f.compact, w.Compact), w.Keep
 	if w.Reset {
@@ -110,6 +115,12 @@ func (f *IOBudget) Note(w *replica.Write) {
 		f.NoteSave(w.Chunk.Snapshot.Size)
 	}
 	f.filesChanged = f.filesChanged || w.PublishSet || w.ChunkSet || len(w.Released) > 0
+}
+
+// noteFrame adds the overhead of the frame in which the log writes its buffer, when that is full and at each sync.
+func (f *IOBudget) noteFrame(d *Disk) {
+	f.bytes += logBlocks * uint64(d.Options.BlockBytes)
+	f.pending = 0
 }
 
 // NoteSave adds the cost of writing a snapshot of the given size, in blocks of 256 KiB.
@@ -130,7 +141,7 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 	}
 	written, segment, block := log.Written(), d.Options.SegmentBytes, int64(d.Options.BlockBytes)
 	f.allowed += syncWork
-	f.bytes += logBlocks * uint64(block)
+	f.noteFrame(d)
 	// Any two consecutive segments together hold more bytes than fit into one.
 	segments := (written - f.began) * 2 / segment
 	segments += d.growingSegments()
