@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
@@ -132,5 +133,16 @@ func TestJudgeLearnsAboutInheritedRequests(t *testing.T) {
 
 	if got, detail := judge(h); got != "" {
 		t.Errorf("got %q\n%s", got, detail)
+	}
+}
+
+func TestStaleReadOfAnOverdueKeyReportsNoTimeLeft(t *testing.T) {
+	end := time.UnixMilli(1_000_000)
+	for left, valid := range map[time.Duration]bool{0: true, 10 * time.Millisecond: false} {
+		read := &trial{request: &request{stale: true, date: end.Add(30 * time.Millisecond)}}
+		read.checkTimeLeft(kv.Reply{Deadline: kv.ExpiresAt(end.UnixMilli())}, left, time.Millisecond)
+		if valid != (read.mismatch == "") {
+			t.Errorf("an answer of %v has the mismatch %q", left, read.mismatch)
+		}
 	}
 }

@@ -236,7 +236,8 @@ func (t *trial) checkTimeLeft(key kv.Reply, left, unit time.Duration) {
 	r := t.request
 	most := t.remaining(key.Deadline)
 	if !isRelative(key.Deadline) && !t.moved {
-		t.require(left <= most+unit && left >= most-(r.ended-r.began)-2*unit, "the key has %v left", most)
+		// A stale read may find a key whose time has passed, and then reports zero. checkNotOverdue judges the others.
+		t.require(left <= max(most, 0)+unit && left >= most-(r.ended-r.began)-2*unit, "the key has %v left", most)
 		return
 	}
 
