@@ -22,14 +22,14 @@ func (l *workload) Check() (counts plan.Requests) {
 			counts.Unknown++
 		}
 	}
-	executed := make([]bool, len(l.writes)+1)
+	contradicted := make([]bool, len(l.writes)+1)
 	for _, k := range l.links {
-		if k.isWrite() && l.writeOf(k) != nil {
-			executed[k.Number] = true
+		if w := l.writeOf(k); k.isWrite() && w != nil && w.rulesOut(k) {
+			contradicted[k.Number] = true
 		}
 	}
 	for _, w := range l.writes {
-		if executed[w.order.Number] && (w.outcome == refused || w.forbidden) {
+		if contradicted[w.order.Number] {
 			l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nit took effect although it was refused, or should have been", w))
 		}
 	}
@@ -39,6 +39,17 @@ func (l *workload) Check() (counts plan.Requests) {
 		l.checkFork(h, effects)
 	}
 	return counts
+}
+
+// rulesOut reports whether a write must not have made a link.
+func (r *request) rulesOut(k *link) bool {
+	// A rejection is the result of a command in one state. A survivor that lagged may have an earlier attempt in its log, which
+	// the recovered cluster executes in another state.
+	replayed := k.history != r.history && k.history.cluster.Origin == serversim.Recovered && !k.native
+	if r.code == codeRejected && !r.late && replayed {
+		return r.forbidden
+	}
+	return r.outcome == refused || r.forbidden
 }
 
 // effectsIn returns the link of each write on a cluster's branch, and checks that none has two.
