@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -319,4 +320,59 @@ func TestSoleVoterResignsDespiteAStalledDisk(t *testing.T) {
 			t.Errorf("Resign takes %v", took)
 		}
 	})
+}
+
+// verbose is a state machine with large replies.
+type verbose struct{ hooked }
+
+const verboseReplyBytes = 200 << 10
+
+func (m *verbose) Apply(index, now uint64, command, reply []byte) []byte {
+	return append(m.hooked.Apply(index, now, command, reply), make([]byte, verboseReplyBytes)...)
+}
+
+// narrowListener limits the rate at which its connections send. Answers to forwarded writes travel over those.
+type narrowListener struct {
+	net.Listener
+	bytesPerSecond int
+}
+
+func (l narrowListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return narrow{conn, l.bytesPerSecond, new(atomic.Int64)}, err
+}
+
+func TestShutdownWaitsUntilAnswersHaveLeft(t *testing.T) {
+	for name, test := range map[string]struct {
+		bytesPerSecond int
+		want           error
+	}{
+		"a slow link":          {bytesPerSecond: 5 * verboseReplyBytes},
+		"a link that is stuck": {bytesPerSecond: verboseReplyBytes / 10, want: ErrUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				leader, follower := l.startThree(func(c *Config) {
+					c.Machine = &verbose{}
+					c.Listener = narrowListener{c.Listener, test.bytesPerSecond}
+				})
+				ctx := l.within(time.Minute)
+				outcome := make(chan error, 1)
+				go func() {
+					_, err := follower.Submit(ctx, nil)
+					outcome <- err
+				}()
+				l.await("the leader applies the write", time.Second, func() bool {
+					return leader.config.Machine.(*verbose).count.Load() == 1
+				})
+
+				began := time.Now()
+				l.must(leader.Shutdown(ctx))
+				took := time.Since(began)
+				if err := <-outcome; !errors.Is(err, test.want) || took > 3*time.Second {
+					t.Errorf("Shutdown takes %v, and Submit returns %v; want %v", took, err, test.want)
+				}
+			})
+		})
+	}
 }
