@@ -289,8 +289,11 @@ func (r *Replica) failTask(t *Task) {
 	r.halt(HaltStateMachine, t.err)
 }
 
-// checkpointSkipper is a Host that for now uses only one of 2^k checkpoints, so that no batch needs to be split at the others.
-type checkpointSkipper interface{ CheckpointLevel() (k int) }
+// checkpointSkipper is a Host that uses only one of 2^k checkpoints in a batch with the given first and last log time, so that
+// the batch need not be split at the others.
+type checkpointSkipper interface {
+	CheckpointLevel(first, last uint64) (k int)
+}
 
 // beforeCheckpoint returns how many entries precede the last entry's period; see Options.CheckpointTicks.
 func (r *Replica) beforeCheckpoint(entries []core.Entry) int {
@@ -298,10 +301,10 @@ func (r *Replica) beforeCheckpoint(entries []core.Entry) int {
 	if period == 0 {
 		return 0
 	}
-	if host, ok := r.host.(checkpointSkipper); ok {
-		period <<= host.CheckpointLevel()
-	}
 	last := entries[len(entries)-1].Time
+	if host, ok := r.host.(checkpointSkipper); ok {
+		period <<= host.CheckpointLevel(entries[0].Time, last)
+	}
 	return sort.Search(len(entries), func(i int) bool { return entries[i].Time >= last-last%period })
 }
 

@@ -1,11 +1,15 @@
 package server
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 func TestSlowDigestsDoNotPileUp(t *testing.T) {
@@ -155,4 +159,62 @@ func TestComparisonLeavesAnIdleClusterIdle(t *testing.T) {
 			}
 		}
 	})
+}
+
+// saturated is an adder whose commands take so long that it never makes up for a pause.
+type saturated struct {
+	*adder
+	perCommand time.Duration
+	pause      *atomic.Int64 // delays the next command
+}
+
+func (s saturated) Apply(index, logTime uint64, command, reply []byte) []byte {
+	time.Sleep(s.perCommand + time.Duration(s.pause.Swap(0)))
+	return s.adder.Apply(index, logTime, command, reply)
+}
+
+// A follower with a steady backlog uses one of the several checkpoints in each batch. Its peers must have used that one too.
+func TestDivergenceIsNoticedBehindABacklog(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(testsize.Scale(6, 20, 200)) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		lag := time.Duration(random.IntN(10_000)) * time.Millisecond
+		level := random.IntN(3)
+		digestCost := []time.Duration{0, 8 * time.Millisecond, 18 * time.Millisecond}[level]
+		peersOverloaded := random.IntN(2) == 0
+		lagSeconds := 12 + random.IntN(8)
+		rate := []int{2, 5, 20}[random.IntN(3)] // commands per second
+		perCommand := time.Second / time.Duration(rate)
+
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				follower := saturated{&adder{cost: digestCost}, perCommand, new(atomic.Int64)}
+				leader := l.startLedBy1(func(c *Config) {
+					c.Storage = func(founding core.Configuration) (replica.Storage, error) { return replica.NewMemory(founding), nil }
+					switch {
+					case c.ID == 3:
+						c.Machine = follower
+					case peersOverloaded:
+						c.Machine = database{&adder{cost: digestCost}, perCommand * 9 / 10}
+					default:
+						c.Machine = &adder{cost: digestCost}
+					}
+				})
+				offer(leader, 10, rate, 1)
+				follower.pause.Store(int64(lag))
+				offer(leader, lagSeconds, rate, 1)
+
+				follower.skew.Store(1)
+				if peersOverloaded {
+					level = splitLevelMax
+				}
+				batchSeconds := int(lag/time.Second) + 1
+				offer(leader, 2*max(1<<level, batchSeconds), rate, 1) // two of the checkpoints that all replicas use
+				if !l.servers[3].Divergence().Stopped {
+					t.Errorf("the follower is not quarantined; lag %v, digest %v, %d commands/s, peers overloaded: %t",
+						lag, digestCost, rate, peersOverloaded)
+				}
+			})
+		})
+	}
 }

@@ -90,7 +90,7 @@ func (l *loop) Event(e core.Event) { l.reporter.reportEvent(e) }
 func (l *loop) SaveFailed(err error, retryTicks uint64) { l.saves.noteFailure(err, retryTicks) }
 
 // CheckpointLevel tells the replica at which checkpoints it must split a batch.
-func (l *loop) CheckpointLevel() int { return l.comparison.level() }
+func (l *loop) CheckpointLevel(first, last uint64) int { return l.comparison.levelWithin(first, last) }
 
 // PausesTimeRecords tells the replica whether a simulation is waiting for the log to stop growing.
 func (l *loop) PausesTimeRecords() bool {
