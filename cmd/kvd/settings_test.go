@@ -38,6 +38,7 @@ func TestSettingsAsPeopleWriteThem(t *testing.T) {
 		{`election-ticks = 1e2`, "", true, "election-ticks = 100\n"},
 		{`election-ticks = "0100"`, "", true, "election-ticks = 100\n"},
 		{`election-ticks = 30.5`, "", false, "want a whole number"},
+		{`election-ticks = 5000000000`, "", false, "5000000000 is too large"},
 		{`election-ticks = 10`, "", false, "at least 3 heartbeat intervals"},
 		{`batch-bytes = 0`, "", false, "kvd.toml: --batch-bytes 0: want 1 byte"},
 		{"a = " + strings.Repeat("[", 100_000), "", false, "larger than the limit of 16 KiB"},

@@ -213,11 +213,14 @@ func readDecimal(flags *pflag.FlagSet) {
 
 type decimal struct{ pflag.Value }
 
-var leadingZeros = regexp.MustCompile(`^\+?0[0_]*(\d)`)
+var (
+	leadingZeros = regexp.MustCompile(`^\+?0[0_]*(\d)`)
+	onlyDigits   = regexp.MustCompile(`^\d+(_\d+)*$`)
+)
 
 func (d decimal) Set(text string) error {
 	switch err := d.Value.Set(leadingZeros.ReplaceAllString(text, "$1")); {
-	case errors.Is(err, strconv.ErrRange):
+	case err != nil && onlyDigits.MatchString(text): // the error of pflag does not give the cause
 		return fmt.Errorf("%s is too large", text)
 	case err != nil:
 		return fmt.Errorf("want a whole number without a sign or a unit, not %q", text)
