@@ -180,11 +180,12 @@ func TestDivergenceIsNoticedBehindABacklog(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		lag := time.Duration(random.IntN(10_000)) * time.Millisecond
 		level := random.IntN(3)
-		digestCost := []time.Duration{0, 8 * time.Millisecond, 18 * time.Millisecond}[level]
+		digestCost := []time.Duration{time.Millisecond, 8 * time.Millisecond, 18 * time.Millisecond}[level]
 		peersOverloaded := random.IntN(2) == 0
 		lagSeconds := 12 + random.IntN(8)
 		rate := []int{2, 5, 20}[random.IntN(3)] // commands per second
 		perCommand := time.Second / time.Duration(rate)
+		lull := !peersOverloaded && random.IntN(2) == 0
 
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inLab(t, func(l *lab) {
@@ -201,7 +202,12 @@ func TestDivergenceIsNoticedBehindABacklog(t *testing.T) {
 					}
 				})
 				offer(leader, 10, rate, 1)
-				follower.pause.Store(int64(lag))
+				if lull { // the follower is still busy with a burst while the cluster looks idle
+					offer(leader, 1, 1, int((lag+3*time.Second)/perCommand))
+					time.Sleep(2 * time.Second)
+				} else {
+					follower.pause.Store(int64(lag))
+				}
 				offer(leader, lagSeconds, rate, 1)
 
 				follower.skew.Store(1)
@@ -211,8 +217,8 @@ func TestDivergenceIsNoticedBehindABacklog(t *testing.T) {
 				batchSeconds := int(lag/time.Second) + 1
 				offer(leader, 2*max(1<<level, batchSeconds), rate, 1) // two of the checkpoints that all replicas use
 				if !l.servers[3].Divergence().Stopped {
-					t.Errorf("the follower is not quarantined; lag %v, digest %v, %d commands/s, peers overloaded: %t",
-						lag, digestCost, rate, peersOverloaded)
+					t.Errorf("the follower is not quarantined; lag %v, digest %v, %d commands/s, peers overloaded: %t, lull: %t",
+						lag, digestCost, rate, peersOverloaded, lull)
 				}
 			})
 		})
