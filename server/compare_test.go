@@ -470,18 +470,39 @@ func (database) Commit(_, _ uint64) error {
 	return nil
 }
 
-// offer proposes bursts of commands at even intervals for some seconds. It returns how many digests and batches the leader's state
-// machine has had meanwhile.
-func offer(leader *Server, seconds, burstsPerSecond, burst int) (digests, batches int) {
-	measures := leader.Measures()
-	digestsBefore, batchesBefore := measures.Checkpoints.Read().Count, measures.Applies.Read().Count
+// offer proposes bursts of commands at even intervals for some seconds. It returns how many digests the leader has taken meanwhile.
+func offer(leader *Server, seconds, burstsPerSecond, burst int) (digests int) {
+	before := leader.Measures().Checkpoints.Read().Count
 	for range seconds * burstsPerSecond {
 		for range burst {
 			_ = leader.ProposeAsync([]byte("a"), func(Result, error) {}) // an overloaded leader refuses some
 		}
 		time.Sleep(time.Second / time.Duration(burstsPerSecond))
 	}
-	return int(measures.Checkpoints.Read().Count - digestsBefore), int(measures.Applies.Read().Count - batchesBefore)
+	return int(leader.Measures().Checkpoints.Read().Count - before)
+}
+
+// splitCounter is a database that counts the commits that fall on a checkpoint.
+type splitCounter struct {
+	database
+	second    uint64 // of the last command's log time
+	committed bool   // since that command
+	splits    atomic.Int64
+}
+
+func (s *splitCounter) Apply(index, logTime uint64, command, reply []byte) []byte {
+	second := logTime / 100 // with the default tick
+	if s.committed && second != s.second {
+		s.splits.Add(1)
+	}
+	s.second = second
+	s.committed = false
+	return s.database.Apply(index, logTime, command, reply)
+}
+
+func (s *splitCounter) Commit(index, term uint64) error {
+	s.committed = true
+	return s.database.Commit(index, term)
 }
 
 // A checkpoint costs a database one more commit, which would be 4 % of its time.
@@ -489,24 +510,27 @@ func TestOnlyAnOverloadedDatabaseSkipsCheckpoints(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		const seconds = 24
-		leader := l.startLedBy1(func(c *Config) { c.Machine = database{&adder{}, 4 * time.Millisecond} })
+		leader := l.startLedBy1(func(c *Config) { c.Machine = &splitCounter{database: database{&adder{}, 4 * time.Millisecond}} })
 		for _, burst := range []int{1, 60} {
-			if digests, _ := offer(leader, seconds, 60/burst, burst); digests < seconds-1 {
+			if digests := offer(leader, seconds, 60/burst, burst); digests < seconds-1 {
 				t.Errorf("%d digests in %d s at a quarter of the capacity, in bursts of %d", digests, seconds, burst)
 			}
 		}
 
 		offer(leader, seconds, 260, 1) // the backlog fills
-		l.servers[3].config.Machine.(database).skew.Store(1)
-		if digests, batches := offer(leader, seconds, 260, 1); digests > 5 || batches > 2*seconds {
-			t.Errorf("%d digests and %d batches in %d s of overload", digests, batches, seconds)
+		l.servers[3].config.Machine.(*splitCounter).skew.Store(1)
+		splits := &leader.config.Machine.(*splitCounter).splits
+		splits.Store(0)
+		digests := offer(leader, seconds, 260, 1)
+		if digests > 5 || splits.Load() > seconds/3 { // a few batches end at a checkpoint anyway
+			t.Errorf("%d digests and %d split batches in %d s of overload", digests, splits.Load(), seconds)
 		}
 		if !l.servers[3].Divergence().Stopped || leader.Divergence().Err() != nil {
 			t.Errorf("the diverged replica reports %+v, and the leader %+v", l.servers[3].Divergence(), leader.Divergence())
 		}
 
 		time.Sleep(seconds * time.Second)
-		if digests, _ := offer(leader, seconds, 1, 0); digests < seconds/2 {
+		if digests := offer(leader, seconds, 1, 0); digests < seconds/2 {
 			t.Errorf("%d digests in %d idle seconds after the overload", digests, seconds)
 		}
 	})
@@ -525,7 +549,7 @@ func TestOverloadedReplicaSettlesADisputeAtOnce(t *testing.T) {
 				c.Machine = m
 			})
 			offer(leader, before, 220, 1)
-			if digests, _ := offer(leader, 8, 220, 1); digests > 2 {
+			if digests := offer(leader, 8, 220, 1); digests > 2 {
 				t.Fatalf("the leader has taken %d digests in 8 s, so it is not overloaded", digests)
 			}
 
