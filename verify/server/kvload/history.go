@@ -177,12 +177,14 @@ func (l *workload) extend(h *history, e *core.Entry) {
 	}
 }
 
-// overwrittenBy executes the writes of a transaction one by one, and returns their changes except the last of each key.
+// overwrittenBy executes the writes of a transaction step by step, and returns their changes except the last of each key.
 func overwrittenBy(c *kv.Command, m *kv.Machine, logTime uint64) (overwritten []change) {
 	steps := new(recorder)
 	m.Observe(steps)
-	for _, w := range c.Writes {
-		m.Apply(m.Index()+1, logTime, kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{w}, Clock: c.Clock}), nil)
+	for rest := c.Writes; len(rest) > 0; {
+		step := firstStep(rest)
+		m.Apply(m.Index()+1, logTime, kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: step, Clock: c.Clock}), nil)
+		rest = rest[len(step):]
 	}
 
 	latest := map[string]change{}
@@ -198,6 +200,17 @@ func overwrittenBy(c *kv.Command, m *kv.Machine, logTime uint64) (overwritten []
 		latest[step.key] = step
 	}
 	return overwritten
+}
+
+// firstStep returns the first write, or the two writes of an EXPIRE with GT or LT. Those give one time in two forms, and both can
+// take effect in a cluster that converts absolute times.
+func firstStep(writes []kv.TxnWrite) []kv.TxnWrite {
+	first := writes[0]
+	compares := first.Op == kv.OpExpire && (first.When == kv.ExpireIfLater || first.When == kv.ExpireIfSooner)
+	if compares && len(writes) > 1 && writes[1].When == first.When && bytes.Equal(writes[1].Key, first.Key) {
+		return writes[:2]
+	}
+	return writes[:1]
 }
 
 // CheckSnapshot implements serversim.Store.

@@ -146,3 +146,22 @@ func TestStaleReadOfAnOverdueKeyReportsNoTimeLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestConditionalExpireIsOneStep(t *testing.T) {
+	key := []byte(firstKey)
+	sooner := func(ttl uint64) kv.TxnWrite {
+		return kv.TxnWrite{Op: kv.OpExpire, Key: key, TTL: ttl, When: kv.ExpireIfSooner}
+	}
+	put := kv.TxnWrite{Op: kv.OpPut, Key: key, Value: []byte("new")}
+	for want, writes := range map[int][]kv.TxnWrite{
+		1: {sooner(100), sooner(98), put},
+		2: {sooner(100), sooner(98), sooner(50), sooner(48), put},
+	} {
+		m := logOf("a").tip().machine
+		m.Apply(m.Index()+1, 0, m.UpgradeCommand(boundedVersion, 1), nil)
+		got := overwrittenBy(&kv.Command{Op: kv.OpTxn, Writes: writes}, m, 0)
+		if len(got) != want {
+			t.Errorf("%d commands have made the changes %v", want, got)
+		}
+	}
+}
