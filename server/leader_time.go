@@ -25,9 +25,19 @@ type leaderTime struct {
 	reading atomic.Pointer[leaderClock]
 }
 
+// handleClock keeps a reading unless a later one has overtaken it, which can happen because a peer sends over two connections.
 func (t *leaderTime) handleClock(from core.ReplicaID, term core.Term, ticks uint64) {
-	if term >= t.published.leadership().term {
-		t.reading.Store(&leaderClock{from, term, ticks, time.Now()})
+	if term < t.published.leadership().term {
+		return
+	}
+
+	reading := &leaderClock{from, term, ticks, time.Now()}
+	for {
+		kept := t.reading.Load()
+		overtaken := kept != nil && (term < kept.term || (term == kept.term && ticks < kept.ticks))
+		if overtaken || t.reading.CompareAndSwap(kept, reading) {
+			return
+		}
 	}
 }
 

@@ -203,3 +203,28 @@ func TestShutdownOfASoleVoterKeepsTheLogTime(t *testing.T) {
 		}
 	})
 }
+
+// A leader's frames travel over two connections, so an older reading of its clock can arrive after a newer one. Reads would then
+// overstate times to live.
+func TestLateReadingDoesNotSetTheLeadersClockBack(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(padded(0))
+		follower := l.servers[2]
+		before, err := follower.Read(l.t.Context(), nil, Linearizable)
+		l.must(err)
+
+		clock := follower.handler.receiver.leaderTime
+		newest := clock.latest()
+		clock.handleClock(leader.config.ID, newest.term, newest.ticks-1)
+		if got := clock.latest(); got != newest || got.ticks < before.Time {
+			t.Errorf("the reading %+v has replaced %+v", got, newest)
+		}
+
+		// A new leader's clock may be behind, and this replica hears it before it knows of the term.
+		clock.handleClock(3, newest.term+1, 1)
+		clock.handleClock(leader.config.ID, newest.term, newest.ticks+1)
+		if got := clock.latest(); got.leader != 3 || got.ticks != 1 {
+			t.Errorf("after a change of leader, the reading is %+v", got)
+		}
+	})
+}
