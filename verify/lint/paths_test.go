@@ -17,9 +17,12 @@ type tree struct {
 	// tails has every path, and every ending of one that follows a slash. A comment may name a file by such an ending,
 	// as the map of a package does.
 	tails map[string]bool
-	// top has the names in the root.
+	// top has the directories in the root.
 	top map[string]bool
 }
+
+// untrackedDirectories are no part of the project. The manual's commands create most of them in a checkout.
+var untrackedDirectories = []string{".git", ".cache", "node_modules", "simrun-out", "nemesis-out", "kvd-dev", "bank-data", "dist"}
 
 func readTree(t *testing.T) tree {
 	t.Helper()
@@ -28,12 +31,14 @@ func readTree(t *testing.T) tree {
 		if err != nil || name == "." {
 			return err
 		}
-		if d.IsDir() && slices.Contains([]string{".git", ".cache", "node_modules"}, d.Name()) {
+		if d.IsDir() && slices.Contains(untrackedDirectories, d.Name()) {
 			return fs.SkipDir
 		}
 
 		parts := strings.Split(filepath.ToSlash(name), "/")
-		project.top[parts[0]] = true
+		if d.IsDir() {
+			project.top[parts[0]] = true
+		}
 		for i := range parts {
 			project.tails[path.Join(parts[i:]...)] = true
 		}
