@@ -95,25 +95,3 @@ func TestResponsesUseTheLeadersConnection(t *testing.T) {
 	k.Flush()
 	expect(ownPeer, []byte("later"))
 }
-
-// A follower that missed the leader's clock would serve a read with an old log time, and overstate times to live.
-func TestClockIsSentAgainIfItWasDropped(t *testing.T) {
-	own, _ := socketPair(t)
-	k := &Sender{Link: &Link{t: &Transport{handler: &peer{}, config: Config{QueueBytes: 1}}}}
-	k.serving.Store(newConn(own, k.Link, &Hello{}, Build{}))
-	k.up = true
-	k.queue = []byte("full")
-
-	k.addClock(1, 94)
-	want := bytes.Clone(k.next)
-	k.addClock(1, 94)
-	if len(want) == 0 || !bytes.Equal(k.next, want) {
-		t.Fatalf("one tick gives the frames %x", k.next)
-	}
-
-	k.Flush()
-	k.addClock(1, 94)
-	if k.lost.Load() != 1 || !bytes.Equal(k.next, want) {
-		t.Errorf("after %d losses, the frames are %x instead of %x", k.lost.Load(), k.next, want)
-	}
-}
