@@ -132,17 +132,20 @@ func (s *shrinker) try(candidates ...Script) bool {
 	return false
 }
 
-// repeats adopts c if it fails within tries runs. A run across the beginning of a second does not count, because then
-// any script fails if the state machine reads a clock.
+// repeats adopts c if it fails within tries runs. A failure across the beginning of a second counts neither as a failure
+// nor as a try, because then any script fails if the state machine reads a clock.
 func (s *shrinker) repeats(c Script, tries int) bool {
 	start := time.Now()
-	for doubtful := 0; tries > 0 && doubtful < 3 && !s.tired() && !s.checkedLong(start); tries-- {
+	for doubtful := 0; tries > 0 && doubtful < 3 && !s.tired() && !s.checkedLong(start); {
 		second := time.Now().Unix()
 		r := s.newRun().play(c)
-		if r.failure != nil && r.failure.replica != reference && time.Now().Unix() != second {
+		switch {
+		case r.failure != nil && r.failure.replica != reference && time.Now().Unix() != second:
 			doubtful++
-		} else if s.accept(r) {
+		case s.accept(r):
 			return true
+		default:
+			tries--
 		}
 	}
 	return false

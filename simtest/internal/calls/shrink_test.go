@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -44,6 +45,29 @@ func TestShrinkingTriesShortScriptsFirst(t *testing.T) {
 	}
 	if small := Shrink(failed); small.Commands() != 1 || longest > fewMax {
 		t.Errorf("%d commands are left, after a run of %d", small.Commands(), longest)
+	}
+}
+
+// If such a run used up the only try, the shrinker would keep steps that do not matter, and the report would blame them.
+func TestRunAcrossASecondIsRepeated(t *testing.T) {
+	for crossings, want := range map[int]bool{0: true, 1: true, 2: true, 1000: false} {
+		synctest.Test(t, func(t *testing.T) {
+			failed := lateRestore(t)
+			s := &shrinker{subject: failed.subject, like: failed.failure, limit: time.Hour, deadline: time.Now().Add(time.Hour)}
+			s.adopt(failed)
+
+			const opensPerRun = 4 // the reference, replica 1 before and after its crash, and replica 2
+			opens, open := 0, failed.subject.Open
+			failed.subject.Open = func(dir string) (Instance, error) {
+				if opens++; opens <= crossings*opensPerRun {
+					time.Sleep(time.Second)
+				}
+				return open(dir)
+			}
+			if got := s.repeats(s.best, 1); got != want {
+				t.Errorf("if %d runs cross the beginning of a second, the failure repeats: %t, want %t", crossings, got, want)
+			}
+		})
 	}
 }
 
