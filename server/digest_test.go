@@ -224,3 +224,63 @@ func TestDivergenceIsNoticedBehindABacklog(t *testing.T) {
 		})
 	}
 }
+
+// Each burst of this load straddles the end of a period, so two checkpoints follow each other closely, and always in the same way.
+// A replica that passed over the second because of the first might never share one with its peers.
+func TestDivergenceIsNoticedUnderPeriodicBursts(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(testsize.Scale(6, 12, 200)) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		period := time.Second << (1 + random.IntN(3))
+		burst := 2 + random.IntN(3)
+		spacing := []time.Duration{2, 5, 10, 30}[random.IntN(4)] * time.Millisecond
+		head := time.Duration(random.Int64N(int64(spacing) * int64(burst))) // the part of a burst before the end of the period
+		lag := time.Duration(random.IntN(8000)) * time.Millisecond
+		peerDown := random.IntN(3) == 0
+		var digestCosts [4]time.Duration
+		for id := range digestCosts {
+			digestCosts[id] = []time.Duration{1, 4, 9, 19, 39}[random.IntN(5)] * time.Millisecond
+		}
+
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				follower := saturated{&adder{cost: digestCosts[3]}, period / time.Duration(burst), new(atomic.Int64)}
+				leader := l.startLedBy1(func(c *Config) {
+					c.Storage = func(founding core.Configuration) (replica.Storage, error) { return replica.NewMemory(founding), nil }
+					c.Machine = &adder{cost: digestCosts[c.ID]}
+					if c.ID == 3 {
+						c.Machine = follower
+					}
+				})
+				const rarest = 8 * time.Second // the distance of the checkpoints that all replicas use
+				offerBursts := func(d time.Duration) {
+					for range d / period {
+						for range burst {
+							_ = leader.ProposeAsync([]byte("a"), func(Result, error) {})
+							time.Sleep(spacing)
+						}
+						time.Sleep(period - spacing*time.Duration(burst))
+					}
+				}
+
+				logTime := time.Duration(l.status(leader).Clock) * leader.config.Tick
+				time.Sleep(2*rarest - logTime%rarest - head)
+				follower.pause.Store(int64(lag))
+				offerBursts(2 * rarest)
+				if err := leader.Divergence().Err(); err != nil {
+					t.Fatalf("a false alarm: %v", err)
+				}
+
+				if peerDown {
+					l.stop(2)
+				}
+				follower.skew.Store(1)
+				offerBursts(3 * rarest) // two checkpoints, and the backlog
+				if !l.servers[3].Divergence().Alarm {
+					t.Errorf("no alarm; %d commands %v apart every %v, lag %v, digests %v, a peer is down: %t",
+						burst, spacing, period, lag, digestCosts[1:], peerDown)
+				}
+			})
+		})
+	}
+}
