@@ -14,14 +14,18 @@ import (
 
 func TestSlowDigestsDoNotPileUp(t *testing.T) {
 	t.Parallel()
-	inLab(t, func(l *lab) {
-		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = &adder{cost: 4 * time.Second} })
-		l.write(s, 1)
-		time.Sleep(time.Minute)
-		if n := s.Measures().Checkpoints.Read().Count; n != 2 { // one measurement is not trusted
-			t.Errorf("%d digests of 4 s in a minute", n)
-		}
-	})
+	// The writes begin before the first digest, during it, during the second one, or never.
+	for _, idleSeconds := range []int{0, 3, 7, 60} {
+		inLab(t, func(l *lab) {
+			s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = &adder{cost: 4 * time.Second} })
+			l.write(s, 1)
+			time.Sleep(time.Duration(idleSeconds) * time.Second)
+			offer(s, 60-idleSeconds, 10, 1)
+			if n := s.Measures().Checkpoints.Read().Count; n != 2 { // one measurement is not trusted
+				t.Errorf("%d digests of 4 s in a minute, with writes after %d s", n, idleSeconds)
+			}
+		})
+	}
 }
 
 // pausingAdder has a digest that takes as long as the test says.
@@ -33,6 +37,24 @@ type pausingAdder struct {
 func (a *pausingAdder) Digest() uint64 {
 	time.Sleep(time.Duration(a.pause.Load()))
 	return a.adder.Digest()
+}
+
+func TestIdleDigestsDoNotQueueBehindAHungOne(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		var pause atomic.Int64
+		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = &pausingAdder{pause: &pause} })
+		l.write(s, 1)
+		before := s.Measures().Checkpoints.Read().Count
+
+		pause.Store(int64(30 * time.Second))
+		time.Sleep(5 * time.Second)
+		pause.Store(0)
+		time.Sleep(28 * time.Second)
+		if n := s.Measures().Checkpoints.Read().Count - before; n == 0 || n > 4 { // the hung one, and those of the 3 s after it
+			t.Errorf("%d digests during and just after one of 30 s", n)
+		}
+	})
 }
 
 func TestSlowDigestKeepsTheLeader(t *testing.T) {

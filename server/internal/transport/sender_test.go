@@ -59,4 +59,12 @@ func TestEveryReadIndexCarriesTheClock(t *testing.T) {
 			t.Errorf("message %d (%v) follows the clock: %t, want %t", i, c.kind, got, c.wantClock)
 		}
 	}
+
+	// The link may connect before the frames are flushed.
+	k.serving.Store(nil)
+	k.next = nil
+	k.Send(&core.Message{Kind: core.KindReadIndexResponse, From: 1, To: 2, Term: term}, raft, 0)
+	if !bytes.HasPrefix(k.next, clock) {
+		t.Error("without a connection, a read index does not follow the clock")
+	}
 }
