@@ -59,7 +59,8 @@ func TestRunAcrossASecondIsRepeated(t *testing.T) {
 			const opensPerRun = 4 // the reference, replica 1 before and after its crash, and replica 2
 			opens, open := 0, failed.subject.Open
 			failed.subject.Open = func(dir string) (Instance, error) {
-				if opens++; opens <= crossings*opensPerRun {
+				opens++
+				if opens <= crossings*opensPerRun {
 					time.Sleep(time.Second)
 				}
 				return open(dir)
