@@ -76,8 +76,14 @@ func TestDefaultLoggerGetsAlarmsAndLittleElse(t *testing.T) {
 	unset := func(c *Config) { c.Logger = nil }
 
 	inLab(t, func(l *lab) {
-		leader, _ := l.startThree(unset)
-		l.submit(leader, put("k", "v"))
+		// All replicas listen before the first one dials. Otherwise scheduling decides how many report a peer as unreachable.
+		for _, config := range []Config{l.config(1, unset), l.config(2, unset), l.config(3, unset)} {
+			s, err := Start(config)
+			l.must(err)
+			l.servers[config.ID] = s
+		}
+		time.Sleep(5 * time.Second) // as in startThree
+		l.submit(l.servers[1], put("k", "v"))
 		for id := core.ReplicaID(1); id <= 3; id++ {
 			ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
 			l.must(l.servers[id].Shutdown(ctx))
