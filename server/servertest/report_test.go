@@ -13,12 +13,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// stuttering counts its third command twice.
+// stuttering counts its third command many times. Twice would not do: a write of unknown outcome, which some orders of
+// goroutines produce, can explain one extra count.
 type stuttering struct{ counter }
 
 func (s *stuttering) Apply(index, time uint64, command, reply []byte) []byte {
 	if s.n == 2 {
-		s.n++
+		s.n += 1000
 	}
 	return s.counter.Apply(index, time, command, reply)
 }
