@@ -34,3 +34,8 @@ func lockDir(dir *os.File, readOnly bool) error {
 	}
 	return nil
 }
+
+// unlockDir releases any lock that lockDir has set.
+func unlockDir(dir *os.File) {
+	_ = unix.FcntlFlock(dir.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_UNLCK}) // where it fails, so has lockDir
+}

@@ -131,9 +131,14 @@ func (d *Dir) openToRead(name string) (*os.File, error) {
 func (d *Dir) Close() error {
 	d.closing.Store(true)
 	d.freeing.Wait()
+
+	// Closing the files would not suffice. A child that another goroutine is starting has copies of their descriptors, and so
+	// keeps the locks, until it has called exec.
+	unlockDir(d.self)
 	if d.lock == nil {
 		return d.self.Close()
 	}
+	releaseLock(d.lock)
 	return errors.Join(d.self.Close(), d.lock.Close())
 }
 

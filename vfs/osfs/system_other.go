@@ -9,6 +9,8 @@ func takeLock(*os.File) error { return nil }
 
 func shareLock(*os.File) error { return nil }
 
+func releaseLock(*os.File) {}
+
 func isFull(error) bool { return false }
 
 func openFile(path string, flags int) (*os.File, error) { return os.OpenFile(path, flags, 0o600) }

@@ -14,6 +14,11 @@ func takeLock(f *os.File) error { return flock(f, syscall.LOCK_EX) }
 // shareLock is like takeLock, but takes a shared lock.
 func shareLock(f *os.File) error { return flock(f, syscall.LOCK_SH) }
 
+// releaseLock releases any lock of the file, also for the copies of its descriptor.
+func releaseLock(f *os.File) {
+	_ = flock(f, syscall.LOCK_UN) // after a failure, the lock ends with the last descriptor
+}
+
 func flock(f *os.File, how int) error {
 	err := syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {

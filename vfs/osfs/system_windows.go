@@ -127,6 +127,9 @@ func takeLock(f *os.File) error { return lockFile(f, windows.LOCKFILE_EXCLUSIVE_
 // shareLock is like takeLock, but takes a shared lock.
 func shareLock(f *os.File) error { return lockFile(f, 0) }
 
+// releaseLock does nothing. No child inherits the file's handle, so closing it suffices.
+func releaseLock(*os.File) {}
+
 func lockFile(f *os.File, how uint32) error {
 	err := windows.LockFileEx(windows.Handle(f.Fd()), how|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, new(windows.Overlapped))
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
