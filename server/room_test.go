@@ -291,7 +291,8 @@ func TestSaveOnATightDiskSparesTheTransferOfTheLatestSnapshot(t *testing.T) {
 
 		hangs.Store(true)
 		member := l.add(s, confchange.AddLearner, scaledDown)
-		disk.capacity.Store(2*state + 2*128<<10) // the next snapshot fits, but the log cannot grow meanwhile
+		// The next snapshot fits beside a log of one or two segments, but there is no room for two more.
+		disk.capacity.Store(2*state + 3*128<<10)
 		time.Sleep(2 * measurePeriod)
 		l.write(s, 1)
 		if member.restores.Load() > 0 {

@@ -92,6 +92,7 @@ func TestOneMemberDefersTheClusterVersion(t *testing.T) {
 		want("without a limit", 4)
 		l.stop(3)
 		l.write(l.start(3, supporting(4), held), 1)
+		l.must(l.servers[3].Barrier(l.within(time.Minute))) // the leader may answer before the follower has applied anything
 		if l.servers[3].Version().Cluster != 4 {
 			t.Error("a limit below the version in effect keeps the replica from following")
 		}
