@@ -95,7 +95,9 @@ func (v Verdict) Reason() string {
 
 // Judge remembers for how long each problem has lasted. The zero value is ready for use.
 type Judge struct {
-	target                              core.Index // the commit index when the state machine last reached its target
+	target     core.Index    // the commit index when the state machine last reached its target
+	backlogMax time.Duration // Input.BacklogMax then; it may fall while the work that it has admitted still waits
+
 	lag, logWrites, snapshotIO, logFull stopwatch
 	machineCalls                        stopwatch
 
@@ -124,6 +126,7 @@ func (j *Judge) HasCaughtUp() bool { return j.catchUp.done }
 func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	if in.Applied >= j.target && !in.Restoring {
 		j.target = in.Commit
+		j.backlogMax = in.BacklogMax
 	}
 	workTime := j.workClock.read(in.Now, in.Digesting)
 	lag := j.lag.read(workTime, in.Applied < j.target || in.Restoring, uint64(j.target))
@@ -136,7 +139,7 @@ func (j *Judge) judgeFitness(in *Input, stall time.Duration) Verdict {
 	timeout := in.ElectionTimeout
 	lagMax := LagElections*timeout + in.Patience
 	stallMax := stallElections*timeout + in.Patience
-	saturatedLag := min(backlogFactor*in.BacklogMax, stallElections*timeout)
+	saturatedLag := min(backlogFactor*max(in.BacklogMax, j.backlogMax), stallElections*timeout)
 	decliningLag := max(timeout, saturatedLag/2)
 	j.catchUp.step(in, decliningLag)
 	switch {

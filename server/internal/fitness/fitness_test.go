@@ -115,3 +115,25 @@ func TestDigestIsNoLagUnlessItHangs(t *testing.T) {
 		}
 	}
 }
+
+// The allowance rests on an estimate, which can fall while the work that it has admitted is still waiting.
+func TestAdmittedBacklogIsNoLagAfterTheAllowanceFalls(t *testing.T) {
+	var j Judge
+	in := Input{ElectionTimeout: 300 * ms}
+	for _, c := range []struct{ allowance, unfitAfter time.Duration }{
+		{700 * ms, backlogFactor * 700 * ms},
+		{500 * ms, backlogFactor * 500 * ms}, // the earlier allowance has ended with its backlog
+	} {
+		in.Applied = in.Commit
+		in.Commit += 100
+		in.BacklogMax = c.allowance
+		began := in.Now
+		for !j.Step(&in).Unfit && in.Now < time.Minute {
+			in.Now += 10 * ms
+			in.BacklogMax = 400 * ms
+		}
+		if lag := in.Now - began; lag != c.unfitAfter {
+			t.Errorf("with an allowance of %v, the replica is unfit after %v, want %v", c.allowance, lag, c.unfitAfter)
+		}
+	}
+}
