@@ -241,6 +241,9 @@ func TestShutdownWaitsForForwardedWritesWhileTheyAreAnswered(t *testing.T) {
 				c.setCost(test.cost)
 				c.costs[c.follower.config.ID].Store(0)
 				defer c.setCost(0)
+				if test.answered { // a leader that has not measured a command may admit too many, and then give up its leadership
+					c.must(c.increment(c.leader, time.Minute))
+				}
 				var got outcomes
 				var writers sync.WaitGroup
 				for range n {
