@@ -291,7 +291,7 @@ func TestSaveOnATightDiskSparesTheTransferOfTheLatestSnapshot(t *testing.T) {
 
 		hangs.Store(true)
 		member := l.add(s, confchange.AddLearner, scaledDown)
-		// The next snapshot fits beside a log of one or two segments, but there is no room for two more.
+		// The next snapshot fits beside a log of one or two segments, but the disk space does not suffice for two more.
 		disk.capacity.Store(2*state + 3*128<<10)
 		time.Sleep(2 * measurePeriod)
 		l.write(s, 1)
