@@ -17,6 +17,7 @@ import (
 
 func readFile(t *testing.T, name string) string {
 	t.Helper()
+	trackReads(t)
 	text, err := os.ReadFile(filepath.FromSlash(name))
 	if err != nil {
 		t.Fatal(err)
@@ -28,6 +29,7 @@ func readFile(t *testing.T, name string) string {
 // and downloaded packages.
 func projectFiles(t *testing.T, extensions ...string) (names []string) {
 	t.Helper()
+	trackReads(t)
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -134,6 +136,7 @@ func TestDocsShowScenariosThatRun(t *testing.T) {
 // testFunctions returns the names of all tests and fuzz targets, by package.
 func testFunctions(t *testing.T) map[string][]string {
 	t.Helper()
+	trackReads(t)
 	all := map[string][]string{}
 	function := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)`)
 	err := filepath.WalkDir(".", func(name string, _ fs.DirEntry, err error) error {

@@ -67,6 +67,7 @@ func TestJSONNames(t *testing.T) {
 // commentedFieldsOfPackage returns the result of commentedFields for all files in dir, as a set.
 func commentedFieldsOfPackage(t *testing.T, dir string) map[string]bool {
 	t.Helper()
+	trackReads(t)
 	files, err := filepath.Glob(filepath.Join(filepath.FromSlash(dir), "*.go"))
 	if err != nil {
 		t.Fatal(err)

@@ -26,6 +26,7 @@ var untrackedDirectories = []string{".git", ".cache", "node_modules", "simrun-ou
 
 func readTree(t *testing.T) tree {
 	t.Helper()
+	trackReads(t)
 	project := tree{tails: map[string]bool{}, top: map[string]bool{}}
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || name == "." {

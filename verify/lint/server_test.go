@@ -18,6 +18,7 @@ import (
 // serverFiles returns the files of package server by name, without its tests.
 func serverFiles(t *testing.T) map[string]*ast.File {
 	t.Helper()
+	trackReads(t)
 	names, err := filepath.Glob("server/*.go")
 	if err != nil || len(names) == 0 {
 		t.Fatalf("cannot list package server: %v", err)

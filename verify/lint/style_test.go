@@ -25,6 +25,7 @@ func TestAndWithinOrHasParentheses(t *testing.T) {
 // checkStyle reports each place that find returns, with the remedy. It reads all modules, and their tests too.
 func checkStyle(t *testing.T, find func(*ast.File) []token.Pos, remedy string) {
 	t.Helper()
+	trackReads(t)
 	all, err := parseAllOnce()
 	if err != nil {
 		t.Fatal(err)
