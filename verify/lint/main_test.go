@@ -20,5 +20,9 @@ func TestMain(m *testing.M) {
 // trackReads tells go test which directory the tests are in. It does not see the change in TestMain, and would otherwise look
 // for changes at the wrong paths, and repeat a cached pass. Every function that reads the project's files calls it first.
 func trackReads(t *testing.T) {
-	t.Chdir(".")
+	t.Helper()
+	// t.Chdir would keep a file open for each call until the test ends.
+	if err := os.Chdir("."); err != nil {
+		t.Fatal(err)
+	}
 }
