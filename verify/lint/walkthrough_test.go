@@ -233,14 +233,16 @@ func (r *reader) run(command string, fails bool) (output string) {
 }
 
 // startJob runs a replica until it is killed or the test ends. The command ends with the replica's ID. startJob returns
-// the first line of the output, which shows that the replica has its ports.
+// the first line of the standard output, which shows that the replica has its ports.
 func (r *reader) startJob(command string) (greeting string) {
 	cmd := r.shell("exec " + command)
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	cmd.Stderr = cmd.Stdout
+	// The log may warn of a peer that has not started, before the replica prints its greeting.
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		r.t.Fatal(err)
 	}
@@ -249,7 +251,8 @@ func (r *reader) startJob(command string) (greeting string) {
 
 	greeting, err = bufio.NewReader(stdout).ReadString('\n')
 	if err != nil {
-		r.t.Fatalf("%s has exited: %s", command, greeting)
+		killJob(cmd) // this waits for the rest of stderr
+		r.t.Fatalf("%s has exited: %s%s", command, greeting, &stderr)
 	}
 	return greeting
 }
