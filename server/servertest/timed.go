@@ -108,16 +108,29 @@ func (t *timedHistory) check(replayLog func() replay, stop func() bool) *timeSea
 // mayBeDivided returns the writes that may have taken a further command, which the clue does not fit. That one may have the effect,
 // as when a handler first stores the input and then commits it.
 func (t *timedHistory) mayBeDivided(p pairing) map[*timedRequest]bool {
-	divided := map[*timedRequest]bool{}
-	for _, r := range slices.Concat(t.answered, t.unknown) {
-		end := r.to
+	requests := slices.Concat(t.answered, t.unknown)
+	end := func(r *timedRequest) int {
 		if r.Output == nil {
-			end = min(r.to+lateMax, len(p.owners))
+			return min(r.to+lateMax, len(p.owners))
 		}
-		for n := r.from; n < end && !r.floats; n++ {
-			if p.owners[n] == nil && !t.timers[string(t.log.commands[n].Data)] && !p.fits(r, n) {
-				divided[r] = true
-			}
+		return r.to
+	}
+
+	// A command without an owner may still be that of a write which has lost its reply, or which floats.
+	explained := make([]bool, len(p.owners))
+	for n, owner := range p.owners {
+		explained[n] = owner != nil || t.timers[string(t.log.commands[n].Data)]
+	}
+	for _, r := range requests {
+		for n := r.from; n < end(r) && !r.read; n++ {
+			explained[n] = explained[n] || p.fits(r, n)
+		}
+	}
+
+	divided := map[*timedRequest]bool{}
+	for _, r := range requests {
+		if !r.floats && slices.Contains(explained[r.from:end(r)], false) {
+			divided[r] = true
 		}
 	}
 	return divided

@@ -18,8 +18,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/testutil/testsize"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -260,5 +262,47 @@ func TestWrongTableOfDeadlinesFails(t *testing.T) {
 				t.Errorf("the report lacks the first grant:\n%s", r.Detail)
 			}
 		})
+	}
+}
+
+// The command of a write that has lost its reply is no further command of another write, so it must not widen the search.
+func TestViolationAfterLostRepliesIsFound(t *testing.T) {
+	for lost := range 4 {
+		h := new(linearizability.History)
+		log := &commandLog{windows: map[linearizability.OpID]window{}}
+		var now uint64
+		tick := func() uint64 {
+			now++
+			return now
+		}
+		apply := func(client, job int) linearizability.OpID {
+			input := fmt.Appendf(nil, "take job%03d", job)
+			id := h.Call(client, tick(), input)
+			log.commands = append(log.commands, core.Entry{Time: tick(), Data: input})
+			return id
+		}
+		take := func(job int) {
+			id := apply(0, job)
+			log.windows[id] = window{from: len(log.commands) - 1, to: len(log.commands)}
+			h.Return(id, tick(), []byte("taken"))
+		}
+
+		var unanswered []linearizability.OpID
+		for i := range lost {
+			unanswered = append(unanswered, apply(1+i, 900+i))
+		}
+		for _, id := range unanswered {
+			log.windows[id] = window{to: lost}
+			h.GiveUp(id, tick())
+		}
+		for job := range 90 {
+			take(job)
+		}
+		take(0) // a second grant
+
+		s := newTimedHistory(tableModel{1 << 30}, h, log, false).check(func() replay { return replay{} }, func() bool { return false })
+		if s.verdict != linearizability.Illegal {
+			t.Errorf("after %d lost replies, the verdict is %v", lost, s.verdict)
+		}
 	}
 }
