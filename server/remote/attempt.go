@@ -76,13 +76,13 @@ func (t *Transport) send(r *request) (failover.Answer, error) {
 		return a, nil
 	})
 	if err == nil && r.blamesAddress(answer.Response) {
-		t.cluster.Avoid(answer.Response.Request.URL.Host)
+		t.cluster.Leave(answer.Response.Request.URL.Host)
 	}
 	return answer, err
 }
 
 // blamesAddress reports whether a final response may be due to its address alone, as with a stale token or a broken proxy. The other
-// errors of the program are not. To leave an address after each of those would lead back to a replica that hangs.
+// errors of the program are not.
 func (r *request) blamesAddress(response *http.Response) bool {
 	switch {
 	case r.kind == aboutSession:
@@ -173,13 +173,15 @@ func (t *Transport) exchange(ctx context.Context, timeout time.Duration, at stri
 	if err != nil {
 		return nil, connected.Load(), err
 	}
+	if !r.isFinal(response, at, t.cluster.Addresses()) {
+		return nil, true, errorOf(response)
+	}
+
+	// Only a final response chooses the cluster. Any other may be from the last survivor of one that a restore has replaced.
 	err = t.cluster.CheckCluster(response)
 	if err != nil {
 		_ = response.Body.Close()
 		return nil, true, err
-	}
-	if !r.isFinal(response, at, t.cluster.Addresses()) {
-		return nil, true, errorOf(response)
 	}
 
 	if outcomeOf(response) == kvapi.OutcomeApplied {

@@ -67,6 +67,33 @@ func TestAnAddressThatRefusesEverythingIsLeft(t *testing.T) {
 	}
 }
 
+func TestRefusalsDoNotLeadBackToAHungReplica(t *testing.T) {
+	_, _, h := single(t)
+	guarded := http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if q.URL.Path == "/private" {
+			http.Error(w, "no", http.StatusForbidden)
+			return
+		}
+		h.ServeHTTP(w, q)
+	})
+	var visits atomic.Int64
+	hung := http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) {
+		if q.URL.Path == "/tally" {
+			visits.Add(1)
+		}
+		<-q.Context().Done()
+	})
+
+	c := newCaller(t, hung, guarded, guarded)
+	for range 4 {
+		c.want(t, "GET", "/tally", "", 200, "0")
+		c.want(t, "GET", "/private", "", 403, "no\n")
+	}
+	if visits.Load() != 1 {
+		t.Errorf("the hung replica has got %d reads", visits.Load())
+	}
+}
+
 func TestTheProgramsOwnErrorKeepsTheAddress(t *testing.T) {
 	_, _, h := single(t)
 	c := newCaller(t, h, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the first address is left") }))
@@ -94,6 +121,16 @@ func TestAnAddressOfAnotherClusterIsPassedOver(t *testing.T) {
 	if n, err := foreign.View(patience(t), (*tally).count); n != 0 || err != nil {
 		t.Errorf("the other cluster has applied %d writes (%v)", n, err)
 	}
+}
+
+func TestAClusterThatServesNothingDoesNotKeepANewClient(t *testing.T) {
+	_, _, h := single(t)
+	survivor := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Seaworthy-Cluster", "replaced")
+		w.Header().Set("Seaworthy-Outcome", "retry")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	newCaller(t, survivor, h).want(t, "POST", "/tally", "a", 200, "1 a")
 }
 
 func TestAReplicaFromBeforeARescueIsPassedOver(t *testing.T) {

@@ -47,7 +47,7 @@ type Config struct {
 // done. Without a deadline, it gives up after 30 seconds of failures; a read that has waited at a healthy replica begins those anew.
 // It is safe for concurrent use.
 //
-// A Transport stays with the cluster that it has reached first, and passes over an address that leads to another. A restore begins
+// A Transport stays with the cluster that has served it first, and passes over an address that leads to another. A restore begins
 // another cluster, so it takes a new Transport.
 //
 // A URL must have one of the addresses as its host. Others are refused, also in a redirect. A request's body may have 16 MiB.
