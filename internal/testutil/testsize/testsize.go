@@ -1,5 +1,5 @@
 // Package testsize chooses how much work the tests do. By default they use few seeds and small sizes, and the slowest
-// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 adds them at a medium size, as .ci/run does.
+// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 adds them at a medium size, as .ci/nightly does.
 // SEAWORTHY_FULL=1 runs every test at full size, as a release does.
 package testsize
 
