@@ -223,7 +223,8 @@ The run had the flags %[1]s-only %[7]s -seconds %[8]g -rounds %[9]d -loads '%[10
 - In an open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
   In a closed loop with many clients, latency merely follows from throughput, so the ratios leave it out.
 - A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys, or 16 KiB and one of 2,048 keys. The state
-  machine is the same array for all, and a snapshot of it copies pages on write.
+  machine is the same array for all, and a snapshot of it copies pages on write. It has no digest, so seaworthy's
+  comparison of the replicas' states costs nothing here.
 - With many clients in a closed loop, every library takes a snapshot after %s commands of 16 bytes, after about %d MiB of larger
   ones, and after %d MiB with the state of that size. Seaworthy counts the bytes of its log, so it takes snapshots sooner when each
   fsync covers few commands. For a lone client and in most open loops, the others therefore get a shorter interval.
