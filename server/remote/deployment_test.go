@@ -67,6 +67,16 @@ func TestAnAddressThatRefusesEverythingIsLeft(t *testing.T) {
 	}
 }
 
+func TestARefusingAddressIsLeftForOneThatHasJustFailed(t *testing.T) {
+	_, _, h := single(t)
+	first, other := replaceable(h)
+	other.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })))
+	c := newCaller(t, first, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	c.want(t, "GET", "/tally", "", 403, "")
+	other.Store(nil)
+	c.want(t, "GET", "/tally", "", 200, "0")
+}
+
 func TestRefusalsDoNotLeadBackToAHungReplica(t *testing.T) {
 	_, _, h := single(t)
 	guarded := http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {

@@ -122,15 +122,18 @@ func (t *timedHistory) mayBeDivided(p pairing) map[*timedRequest]bool {
 		explained[n] = owner != nil || t.timers[string(t.log.commands[n].Data)]
 	}
 	for _, r := range requests {
-		for n := r.from; n < end(r) && !r.read; n++ {
+		ownsNone := !r.read && (r.Output == nil || r.floats)
+		for n := r.from; n < end(r) && ownsNone; n++ {
 			explained[n] = explained[n] || p.fits(r, n)
 		}
 	}
 
 	divided := map[*timedRequest]bool{}
 	for _, r := range requests {
-		if !r.floats && slices.Contains(explained[r.from:end(r)], false) {
-			divided[r] = true
+		for n := r.from; n < end(r) && !r.floats; n++ {
+			if !explained[n] && !p.fits(r, n) {
+				divided[r] = true
+			}
 		}
 	}
 	return divided
