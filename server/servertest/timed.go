@@ -34,6 +34,8 @@ type timedHistory struct {
 	direct bool
 	// placesLate makes a search first try the last commands of a window for the answered writes, instead of the first ones.
 	placesLate bool
+	// sparing makes a search place no two writes of unknown outcome in a row.
+	sparing bool
 
 	answered []*timedRequest // in the order of their returns
 	unknown  []*timedRequest // the writes of unknown outcome, latest first
@@ -94,6 +96,12 @@ func (t *timedHistory) check(replayLog func() replay, stop func() bool) *timeSea
 	if narrow.verdict == linearizability.Ok || narrow.err != nil || t.direct {
 		return narrow
 	}
+	if narrow.exhausted {
+		s := t.searchSparingly(p, stop)
+		if s.verdict == linearizability.Ok || s.err != nil {
+			return s
+		}
+	}
 	if narrow.verdict == linearizability.Illegal && p.conclusive() {
 		t.timers = replayLog().timers
 		divided := t.mayBeDivided(p)
@@ -103,6 +111,16 @@ func (t *timedHistory) check(replayLog func() replay, stop func() bool) *timeSea
 		return t.search(p.fits, func(r *timedRequest) bool { return p.doubtful[r] || divided[r] }, stop)
 	}
 	return t.search(p.fits, func(*timedRequest) bool { return true }, stop)
+}
+
+// searchSparingly places a write of unknown outcome only just before a reply that needs it. A clue such as the reply does not tell
+// which of those writes a command is, and a wrong guess may show only much later. The wide search allows all orders that this one
+// tries, but not the reverse, so only Ok is a verdict.
+func (t *timedHistory) searchSparingly(p pairing, stop func() bool) *timeSearch {
+	sparing := *t
+	sparing.sparing = true
+	fits := func(r *timedRequest, n int) bool { return r.Output != nil && p.fits(r, n) }
+	return sparing.search(fits, func(r *timedRequest) bool { return r.Output == nil || p.doubtful[r] }, stop)
 }
 
 // mayBeDivided returns the writes that may have taken a further command, which the clue does not fit. That one may have the effect,

@@ -143,7 +143,11 @@ func (s *timeSearch) tryMoves(p point) bool {
 		}
 	}
 
+	followsUnknown := len(s.path) > 0 && s.path[len(s.path)-1].request.Output == nil
 	return placesAny(p.at, func(r *timedRequest) bool {
+		if s.sparing && followsUnknown && r.Output == nil {
+			return false
+		}
 		if needsNoEntry(r) {
 			return r.Output == nil
 		}

@@ -198,17 +198,11 @@ func TestTableOfDeadlinesIsChecked(t *testing.T) {
 	}{{100, 1 << 30}, {30, 100}, {4, 10}}
 	for name, write := range handlers {
 		t.Run(name, func(t *testing.T) {
-			// If neither the command nor the reply tells which request an entry belongs to, the check can only guess, and a rare schedule
-			// exhausts its budget. The Go runtime chooses the schedule, so no seed avoids that. Such a seed runs once more.
-			mayGiveUp := name == "another command and reply"
 			for i := range testsize.Scale[uint64](1, 6, 60) {
 				seed := 2 + i
 				table := tables[(int(i)+len(name))%len(tables)]
 				for _, p := range []*plan.Plan{plan.New(seed), plan.NewShort(seed)} {
 					r := tableService(write, table.names, table.ticks, "").run(t, p, defaultLimits, io.Discard)
-					if r.Property == "" && r.Unchecked && mayGiveUp {
-						r = tableService(write, table.names, table.ticks, "").run(t, p, defaultLimits, io.Discard)
-					}
 					if r.Property != "" || r.Unchecked {
 						t.Errorf("seed %d of the %s plan with the table %v gives %+v", seed, p.Family, table, r)
 					}
@@ -265,44 +259,76 @@ func TestWrongTableOfDeadlinesFails(t *testing.T) {
 	}
 }
 
+// A scriptedTable is the history of a table of deadlines whose writes each take one command.
+type scriptedTable struct {
+	history linearizability.History
+	log     commandLog
+	now     uint64
+	command func(input []byte) []byte
+}
+
+func (s *scriptedTable) tick() uint64 {
+	s.now++
+	return s.now
+}
+
+// take takes jobs concurrently, of which the first applied ones get a command. Without a reply, their clients give up.
+func (s *scriptedTable) take(reply string, applied int, jobs ...int) {
+	from := len(s.log.commands)
+	var ids []linearizability.OpID
+	for client, job := range jobs {
+		input := fmt.Appendf(nil, "take job%03d", job)
+		ids = append(ids, s.history.Call(client, s.tick(), input))
+		if client < applied {
+			s.log.commands = append(s.log.commands, core.Entry{Time: s.tick(), Data: s.command(input)})
+		}
+	}
+	for _, id := range ids {
+		s.log.windows[id] = window{from: from, to: len(s.log.commands)}
+		if reply == "" {
+			s.history.GiveUp(id, s.tick())
+		} else {
+			s.history.Return(id, s.tick(), []byte(reply))
+		}
+	}
+}
+
+func newScriptedTable(command func(input []byte) []byte) *scriptedTable {
+	return &scriptedTable{log: commandLog{windows: map[linearizability.OpID]window{}}, command: command}
+}
+
+// verdict checks the history. last is the reply of the last command.
+func (s *scriptedTable) verdict(last string) linearizability.Verdict {
+	replies := append(slices.Repeat([][]byte{[]byte("taken")}, len(s.log.commands)-1), []byte(last))
+	h := newTimedHistory(tableModel{1 << 30}, &s.history, &s.log, false)
+	return h.check(func() replay { return replay{replies: replies} }, func() bool { return false }).verdict
+}
+
 // The command of a write that has lost its reply is no further command of another write, so it must not widen the search.
 func TestViolationAfterLostRepliesIsFound(t *testing.T) {
 	for lost := range 4 {
-		h := new(linearizability.History)
-		log := &commandLog{windows: map[linearizability.OpID]window{}}
-		var now uint64
-		tick := func() uint64 {
-			now++
-			return now
-		}
-		apply := func(client, job int) linearizability.OpID {
-			input := fmt.Appendf(nil, "take job%03d", job)
-			id := h.Call(client, tick(), input)
-			log.commands = append(log.commands, core.Entry{Time: tick(), Data: input})
-			return id
-		}
-		take := func(job int) {
-			id := apply(0, job)
-			log.windows[id] = window{from: len(log.commands) - 1, to: len(log.commands)}
-			h.Return(id, tick(), []byte("taken"))
-		}
-
-		var unanswered []linearizability.OpID
-		for i := range lost {
-			unanswered = append(unanswered, apply(1+i, 900+i))
-		}
-		for _, id := range unanswered {
-			log.windows[id] = window{to: lost}
-			h.GiveUp(id, tick())
-		}
+		s := newScriptedTable(bytes.Clone)
+		s.take("", lost, []int{900, 901, 902}[:lost]...)
 		for job := range 90 {
-			take(job)
+			s.take("taken", 1, job)
 		}
-		take(0) // a second grant
+		s.take("taken", 1, 0) // a second grant
+		if v := s.verdict("taken"); v != linearizability.Illegal {
+			t.Errorf("after %d lost replies, the verdict is %v", lost, v)
+		}
+	}
+}
 
-		s := newTimedHistory(tableModel{1 << 30}, h, log, false).check(func() replay { return replay{} }, func() bool { return false })
-		if s.verdict != linearizability.Illegal {
-			t.Errorf("after %d lost replies, the verdict is %v", lost, s.verdict)
-		}
+// Only the last reply shows which of the writes without one has taken effect, after far too many orders to try them all.
+func TestLateEvidenceOfALostWriteIsExplained(t *testing.T) {
+	s := newScriptedTable(func(input []byte) []byte { return hex.AppendEncode(nil, input) })
+	s.take("", 1, 900, 901, 902)
+	for job := range 30 {
+		s.take("taken", 2, 2*job, 2*job+1)
+	}
+	s.take("taken", 2, 901, 902)
+	s.take("held", 1, 900)
+	if v := s.verdict("held"); v != linearizability.Ok {
+		t.Errorf("the verdict is %v", v)
 	}
 }
