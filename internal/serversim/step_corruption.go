@@ -160,7 +160,8 @@ func (n *Node) whileServing(request func(context.Context, *Process) error) func(
 }
 
 // awaitQuarantine waits until the victim has stopped, durably, and all members name it. It returns false if the error
-// has vanished with a restart or a snapshot, if it has spread, or if the victim refuses to start.
+// has vanished with a restart or a snapshot, if it has spread, if the victim refuses to start, or if only an operator
+// can end a dispute.
 func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 	w, n := c.world, i.victim
 	w.Await(fmt.Sprint("the quarantine of ", n), func(ctx context.Context) error {
@@ -178,6 +179,10 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 				return err
 			}
 			return errors.New("it has just restored its snapshot")
+		case p.Server.Divergence().InDoubt && len(c.votersAwaitingRepair(ctx)) > 0:
+			w.Logf("operator: a voter waits for a snapshot that is in doubt")
+			w.locked(c.suspectAll)
+			return nil
 		case !p.IsOutvoted():
 			return fmt.Errorf("it still serves, and reports %+v", p.Server.Divergence())
 		case !n.isMarked():
@@ -198,6 +203,23 @@ func (c *Cluster) awaitQuarantine(i *incident) (sealed bool) {
 		return nil
 	})
 	return sealed
+}
+
+// votersAwaitingRepair returns the voters that need a snapshot, while a leader in doubt has only an unverified one. They would count
+// for the leader's state, so they must wait for a repair, and cannot decide the dispute.
+func (c *Cluster) votersAwaitingRepair(ctx context.Context) (voters []core.ReplicaID) {
+	for _, p := range c.Processes() {
+		st, err := p.Server.Status(ctx)
+		if err != nil || !st.Divergence.InDoubt || st.Snapshot.Index <= st.Divergence.Verified {
+			continue
+		}
+		for _, f := range st.Followers {
+			if f.State == "snapshot" && st.Configuration.Votes(f.Replica) {
+				voters = append(voters, f.Replica)
+			}
+		}
+	}
+	return voters
 }
 
 func (c *Cluster) others(n *Node) []*Node {
@@ -278,7 +300,7 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 func (c *Cluster) overwrite(corrupter Corrupter) {
 	c.atAnyMember("overwriting the error", func(ctx context.Context, p *Process) error {
 		err := corrupter.Overwrite(ctx, p)
-		if err != nil && p.Server.Divergence().InDoubt {
+		if err != nil && (p.Server.Divergence().InDoubt || slices.Contains(c.votersAwaitingRepair(ctx), p.Node.id)) {
 			c.world.Logf("operator: the repair of %v, to end a dispute: %v", p, p.Repair(ctx))
 		}
 		return err
