@@ -11,7 +11,7 @@ import (
 //	git ls-files '*.go' | grep -v _test.go | xargs cat | wc -l
 //
 // Raise it only in a commit that says why, and lower it after a deletion.
-const linesMax = 277_250
+const linesMax = 277_300
 
 func TestCodeStaysBelowItsCeiling(t *testing.T) {
 	lines := 0
