@@ -113,9 +113,9 @@ func (t *timedHistory) check(replayLog func() replay, stop func() bool) *timeSea
 	return t.search(p.fits, func(*timedRequest) bool { return true }, stop)
 }
 
-// searchSparingly places a write of unknown outcome only just before a reply that needs it. A clue such as the reply does not tell
-// which of those writes a command is, and a wrong guess may show only much later. The wide search allows all orders that this one
-// tries, but not the reverse, so only Ok is a verdict.
+// searchSparingly gives no command to a write of unknown outcome, and places one only at a dead end. A clue such as the reply does not
+// tell which of those writes a command is, and a wrong guess may show only much later. The wide search allows all orders that this
+// one tries, but not the reverse, so only Ok is a verdict.
 func (t *timedHistory) searchSparingly(p pairing, stop func() bool) *timeSearch {
 	sparing := *t
 	sparing.sparing = true
